@@ -18,9 +18,9 @@ const DefaultPort = 2377
 // DefaultGossipPort is where nodes gossip.
 const DefaultGossipPort = 7946
 
-// complete makes host:port of an address or the name of an interface, each with
+// withDefaultPort makes host:port of an address or the name of an interface, each with
 // or without a port. The name stays: its address may be another one tomorrow.
-func complete(s string, port int) (string, error) {
+func withDefaultPort(s string, port int) (string, error) {
 	host, p := s, strconv.Itoa(port)
 	if h, given, err := net.SplitHostPort(s); err == nil {
 		host, p = h, given
@@ -44,7 +44,7 @@ func resolve(hostPort string) (string, error) {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return hostPort, nil
 	}
-	found, err := ofInterface(host)
+	found, err := interfaceAddr(host)
 	if err != nil {
 		return "", fmt.Errorf("address %q: %w", hostPort, err)
 	}
@@ -56,10 +56,10 @@ func listenAddr(s string) (string, error) {
 	if s == "" {
 		s = "0.0.0.0"
 	}
-	return complete(s, DefaultPort)
+	return withDefaultPort(s, DefaultPort)
 }
 
-func ofInterface(name string) (string, error) {
+func interfaceAddr(name string) (string, error) {
 	i, err := net.InterfaceByName(name)
 	if err != nil {
 		return "", fmt.Errorf("neither an IP address nor an interface of this machine: %w", runtime.ErrInvalid)
@@ -68,14 +68,14 @@ func ofInterface(name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if found := usable(addrs); len(found) > 0 {
+	if found := routableAddrs(addrs); len(found) > 0 {
 		return found[0].String(), nil
 	}
 	return "", fmt.Errorf("interface %s has no address that another machine could reach: %w", name, runtime.ErrInvalid)
 }
 
-// usable are the addresses that another machine can reach, IPv4 first.
-func usable(addrs []net.Addr) []netip.Addr {
+// routableAddrs are the addresses that another machine can reach, IPv4 first.
+func routableAddrs(addrs []net.Addr) []netip.Addr {
 	var v4, v6 []netip.Addr
 	for _, a := range addrs {
 		p, err := netip.ParsePrefix(a.String())
@@ -107,7 +107,7 @@ func onlyAddr(ours func(name string) bool) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if a := usable(addrs); len(a) > 0 {
+		if a := routableAddrs(addrs); len(a) > 0 {
 			found = append(found, fmt.Sprintf("%s (%s)", a[0], i.Name))
 		}
 	}
@@ -121,8 +121,8 @@ func onlyAddr(ours func(name string) bool) (string, error) {
 	return "", fmt.Errorf("this machine has several addresses, %s: say which the others shall use with --advertise-addr: %w", strings.Join(found, ", "), runtime.ErrInvalid)
 }
 
-// towards is this machine's address on the way to another one; nothing is sent.
-func towards(ctx context.Context, addr string) (string, error) {
+// sourceAddr is this machine's address on the way to another one; nothing is sent.
+func sourceAddr(ctx context.Context, addr string) (string, error) {
 	c, err := new(net.Dialer).DialContext(ctx, "udp", addr)
 	if err != nil {
 		return "", err
@@ -132,15 +132,15 @@ func towards(ctx context.Context, addr string) (string, error) {
 	return host, err
 }
 
-// anywhere reports whether host:port is all addresses of this machine.
-func anywhere(hostPort string) bool {
+// isWildcard reports whether host:port is all addresses of this machine.
+func isWildcard(hostPort string) bool {
 	host, _, err := net.SplitHostPort(hostPort)
 	ip := net.ParseIP(host)
 	return err == nil && ip != nil && ip.IsUnspecified()
 }
 
-// isSix reports whether host:port is an IPv6 address.
-func isSix(hostPort string) bool {
+// isIPv6 reports whether host:port is an IPv6 address.
+func isIPv6(hostPort string) bool {
 	host, _, err := net.SplitHostPort(hostPort)
 	ip, err2 := netip.ParseAddr(host)
 	return err == nil && err2 == nil && ip.Is6() && !ip.Is4In6()
@@ -156,8 +156,8 @@ func withPort(hostOf, portOf string) string {
 	return net.JoinHostPort(host, p)
 }
 
-// isOwn reports whether an interface of this machine has the address.
-func isOwn(host string) bool {
+// isLocalAddr reports whether an interface of this machine has the address.
+func isLocalAddr(host string) bool {
 	ip := net.ParseIP(host)
 	addrs, err := net.InterfaceAddrs()
 	if err != nil || ip == nil {

@@ -11,7 +11,7 @@ import (
 // A manager that has just joined and has no state yet takes it from those that
 // its papers name, not from whoever has had a manager's certificate once.
 func TestAnEmptyManagerTakesItsStateFromKnownOnes(t *testing.T) {
-	e := &epoch{cluster: "c", node: "new", member: &member{Role: stack.RoleManager, Managers: []contact{{ID: "m1"}, {ID: "m2"}}}}
+	ms := &membership{cluster: "c", node: "new", member: &memberRecord{Role: stack.RoleManager, Managers: []managerAddr{{ID: "m1"}, {ID: "m2"}}}}
 	for _, c := range []struct {
 		peer  identity.Peer
 		proto string
@@ -23,7 +23,7 @@ func TestAnEmptyManagerTakesItsStateFromKnownOnes(t *testing.T) {
 		{identity.Peer{Node: "demoted", Cluster: "c", Role: stack.RoleManager}, port.ProtoHTTP, true},
 		{identity.Peer{Node: "m1", Cluster: "other", Role: stack.RoleManager}, port.ProtoHTTP, false},
 	} {
-		if err := e.authorize(c.peer, c.proto); (err == nil) != c.ok {
+		if err := ms.authorize(c.peer, c.proto); (err == nil) != c.ok {
 			t.Errorf("%+v for %s: %v", c.peer, c.proto, err)
 		}
 	}

@@ -13,27 +13,27 @@ type clock struct {
 	boot func() int64 // of CLOCK_BOOTTIME, ns
 	mono func() time.Time
 
-	mu     sync.Mutex
-	base   time.Time // guarded by mu: moment of the first look
-	steps  []step    // guarded by mu: never empty after the first look
-	origin int64     // guarded by mu: base in the time since boot
+	mu          sync.Mutex
+	base        time.Time    // guarded by mu: moment of the first look
+	suspensions []suspension // guarded by mu: never empty after the first look
+	origin      int64        // guarded by mu: base in the time since boot
 }
 
-// step is a sleep of the machine that was noticed.
-type step struct {
+// suspension is a sleep of the machine that was noticed.
+type suspension struct {
 	noticed time.Time
 	slept   time.Duration // in all, at least
 }
 
-// noise is what two readings of the clocks may differ by without a sleep.
-const noise = 10 * time.Millisecond
+// clockJitter is what two readings of the clocks may differ by without a sleep.
+const clockJitter = 10 * time.Millisecond
 
 var bootClock = newClock(lease.Now, time.Now) // from the beginning of the process
 
 func newClock(boot func() int64, mono func() time.Time) *clock {
 	c := &clock{boot: boot, mono: mono}
 	c.origin, c.base = boot(), mono()
-	c.steps = []step{{noticed: c.base}}
+	c.suspensions = []suspension{{noticed: c.base}}
 	return c
 }
 
@@ -42,9 +42,9 @@ func newClock(boot func() int64, mono func() time.Time) *clock {
 func (c *clock) at(from, end time.Time) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.lookLocked()
-	slept := c.steps[0].slept
-	for _, s := range c.steps {
+	c.detectSuspendLocked()
+	slept := c.suspensions[0].slept
+	for _, s := range c.suspensions {
 		if s.noticed.Before(from) {
 			slept = s.slept
 		}
@@ -52,12 +52,12 @@ func (c *clock) at(from, end time.Time) int64 {
 	return c.origin + int64(end.Sub(c.base)+slept)
 }
 
-// lookLocked notices sleeps. The time since boot is read first: when this
+// detectSuspendLocked notices sleeps. The time since boot is read first: when this
 // process stands still in between, too short a sleep is seen, not too long a one.
-func (c *clock) lookLocked() {
+func (c *clock) detectSuspendLocked() {
 	boot, now := c.boot(), c.mono()
 	slept := time.Duration(boot-c.origin) - now.Sub(c.base)
-	if slept > c.steps[len(c.steps)-1].slept+noise {
-		c.steps = append(c.steps, step{now, slept})
+	if slept > c.suspensions[len(c.suspensions)-1].slept+clockJitter {
+		c.suspensions = append(c.suspensions, suspension{now, slept})
 	}
 }

@@ -100,7 +100,7 @@ func TestKilledWhileEnteringAsManager(t *testing.T) {
 	dir := t.TempDir()
 	opened(t, dir)
 	certify(t, dir, "other", "stranger", stack.RoleManager)
-	m := &member{Cluster: "other", Node: "stranger", Role: stack.RoleManager, Listen: "127.0.0.1:0", Advertise: "127.0.0.1:1", Gossip: "127.0.0.1:0", Entering: true}
+	m := &memberRecord{Cluster: "other", Node: "stranger", Role: stack.RoleManager, Listen: "127.0.0.1:0", Advertise: "127.0.0.1:1", Gossip: "127.0.0.1:0", Entering: true}
 	if err := writeMember(filepath.Join(dir, "node"), m); err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +130,7 @@ func TestKilledWhileLeaving(t *testing.T) {
 					t.Fatal(err)
 				}
 				certify(t, dir, "other", "stranger", role)
-				m := &member{Cluster: "other", Node: "stranger", Role: role, Listen: "127.0.0.1:0", Advertise: "127.0.0.1:1", Gossip: "127.0.0.1:0"}
+				m := &memberRecord{Cluster: "other", Node: "stranger", Role: role, Listen: "127.0.0.1:0", Advertise: "127.0.0.1:1", Gossip: "127.0.0.1:0"}
 				if err := writeMember(filepath.Join(dir, "node"), m); err != nil {
 					t.Fatal(err)
 				}
@@ -177,7 +177,7 @@ func TestAWorkerHasNothingOfAManager(t *testing.T) {
 		t.Fatal(err)
 	}
 	certify(t, dir, "other", "stranger", stack.RoleWorker)
-	m := &member{Cluster: "other", Node: "stranger", Role: stack.RoleWorker, Listen: "127.0.0.1:0", Advertise: "127.0.0.1:1", Gossip: "127.0.0.1:0"}
+	m := &memberRecord{Cluster: "other", Node: "stranger", Role: stack.RoleWorker, Listen: "127.0.0.1:0", Advertise: "127.0.0.1:1", Gossip: "127.0.0.1:0"}
 	if err := writeMember(filepath.Join(dir, "node"), m); err != nil {
 		t.Fatal(err)
 	}

@@ -20,24 +20,24 @@ import (
 // Manager; on a worker it is refused, as the API passes such requests on.
 
 // Self is the ID of this node.
-func (n *Node) Self() string { return n.now().node }
+func (n *Node) Self() string { return n.current().node }
 
 // ClusterID is the ID of the cluster.
-func (n *Node) ClusterID() string { return n.now().cluster }
+func (n *Node) ClusterID() string { return n.current().cluster }
 
 // Local is what this node knows of itself.
 func (n *Node) Local() cluster.LocalStatus {
-	e := n.now()
-	st := cluster.LocalStatus{Node: e.node, State: cluster.Alone, Manager: e.managing() != nil}
-	m := e.memberNow()
+	ms := n.current()
+	st := cluster.LocalStatus{Node: ms.node, State: cluster.Alone, Manager: ms.currentManager() != nil}
+	m := ms.record()
 	if m == nil {
 		return st
 	}
-	st.State, st.Advertise, st.Listen, st.Error = cluster.Joined, e.advertised(m), m.Listen, e.problem()
+	st.State, st.Advertise, st.Listen, st.Error = cluster.Joined, ms.advertised(m), m.Listen, ms.problem()
 	if st.Error != "" {
 		st.State = cluster.Broken
 	}
-	for _, p := range e.heard() {
+	for _, p := range ms.observedPeers() {
 		if p.Role == stack.RoleManager {
 			st.Managers = append(st.Managers, p)
 		}
@@ -47,23 +47,23 @@ func (n *Node) Local() cluster.LocalStatus {
 
 // Leader is the node that leads, as far as this one knows.
 func (n *Node) Leader() (string, bool) {
-	l := n.now().leader()
+	l := n.current().leader()
 	return l, l != ""
 }
 
 // LeaderChanged is closed when Leader may answer otherwise.
 func (n *Node) LeaderChanged() <-chan struct{} {
-	e := n.now()
-	if m := e.managing(); m != nil {
+	ms := n.current()
+	if m := ms.currentManager(); m != nil {
 		return m.LeaderChanged()
 	}
-	return e.client.Changed()
+	return ms.client.Changed()
 }
 
 // Peers are all nodes but this one, by ID. Down are those that the cluster holds
 // for dead; while no manager is known to lead, also those that this node takes
 // for dead itself.
-func (n *Node) Peers() []cluster.Peer { return n.now().heard() }
+func (n *Node) Peers() []cluster.Peer { return n.current().observedPeers() }
 
 // Index of the last change applied here; 0 without a copy of the state.
 func (n *Node) Index() uint64 {
@@ -75,8 +75,8 @@ func (n *Node) Index() uint64 {
 
 // Transport carries requests to a node's port, below /forward.
 func (n *Node) Transport(node string) http.RoundTripper {
-	e := n.now()
-	return forward{e.port.HTTPClient(node).Transport, node}
+	ms := n.current()
+	return forward{ms.port.HTTPClient(node).Transport, node}
 }
 
 // forward puts a request below /forward of a node.
@@ -99,14 +99,14 @@ func (f forward) RoundTrip(r *http.Request) (*http.Response, error) {
 	return res, err
 }
 
-// dialPatience bounds connecting to another node.
-const dialPatience = 2 * time.Second
+// dialTimeout bounds connecting to another node.
+const dialTimeout = 2 * time.Second
 
 // Dial connects to a node's port for one request.
 func (n *Node) Dial(ctx context.Context, node string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialPatience)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	c, err := n.now().port.Dial(ctx, node, "http/1.1")
+	c, err := n.current().port.Dial(ctx, node, "http/1.1")
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", cluster.ErrUnreachable, err)
 	}
@@ -135,11 +135,11 @@ func (n *Node) Verify(ctx context.Context) error {
 
 // MayAsk reports whether requests that a node passes on to this one are to be answered.
 func (n *Node) MayAsk(node string) bool {
-	e := n.now()
-	if m := e.managing(); m != nil && m.Known() {
+	ms := n.current()
+	if m := ms.currentManager(); m != nil && m.Known() {
 		return m.MayAsk(node)
 	}
-	v := e.client.View()
+	v := ms.client.View()
 	other, ok := v.Node(node)
 	return ok && (other.Role == stack.RoleManager || v.Workers != "none")
 }
@@ -293,7 +293,7 @@ func (n *Node) NetworkView(ref string) (stack.NetworkView, error) {
 
 // Network finds a network on any node.
 func (n *Node) Network(ref string) (stack.Network, bool) {
-	m, v := n.now().networks()
+	m, v := n.current().networks()
 	if m != nil {
 		return m.Network(ref)
 	}
@@ -302,7 +302,7 @@ func (n *Node) Network(ref string) (stack.Network, bool) {
 
 // Networks returns all networks, on any node.
 func (n *Node) Networks() []stack.Network {
-	m, v := n.now().networks()
+	m, v := n.current().networks()
 	if m != nil {
 		return m.Networks()
 	}
@@ -312,9 +312,9 @@ func (n *Node) Networks() []stack.Network {
 // networks is who knows them: the manager that leads, and elsewhere what the
 // leader has told this node, with its tasks. A manager that follows may be behind
 // that: after a restart it would put a task into the network that was there before.
-func (e *epoch) networks() (*cluster.Manager, dispatch.View) {
-	v := e.client.View()
-	if m := e.managing(); m != nil && (m.Leading() || v.Cluster == "") {
+func (ms *membership) networks() (*cluster.Manager, dispatch.View) {
+	v := ms.client.View()
+	if m := ms.currentManager(); m != nil && (m.Leading() || v.Cluster == "") {
 		return m, v
 	}
 	return nil, v

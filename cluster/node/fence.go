@@ -23,14 +23,14 @@ import (
 type fence struct {
 	cfg fenceConfig
 
-	mu        sync.Mutex
-	some      bool          // guarded by mu: there are exclusive tasks here
-	held      bool          // guarded by mu: the lease has held since there are
-	waits     time.Time     // guarded by mu: until then, who has no lease yet is given the time to get one
-	inherited int64         // guarded by mu: end of the lease that a process before this one has left
-	written   int64         // guarded by mu: what the file says; 0: not known
-	told      hold          // guarded by mu: the last that Assignments or run has seen
-	changed   chan struct{} // guarded by mu: closed and replaced when told has changed
+	mu           sync.Mutex
+	hasExclusive bool          // guarded by mu: there are exclusive tasks here
+	held         bool          // guarded by mu: the lease has held since there are
+	pendingUntil time.Time     // guarded by mu: until then, who has no lease yet is given the time to get one
+	inherited    int64         // guarded by mu: end of the lease that a process before this one has left
+	written      int64         // guarded by mu: what the file says; 0: not known
+	state        leaseState    // guarded by mu: the last that Assignments or run has seen
+	changed      chan struct{} // guarded by mu: closed and replaced when told has changed
 
 	wake chan struct{} // capacity 1: run has something to do
 }
@@ -49,24 +49,24 @@ type fenceConfig struct {
 	log   *slog.Logger
 }
 
-// hold is how it stands with the lease.
-type hold int
+// leaseState is how it stands with the lease.
+type leaseState int
 
 const (
-	waiting hold = iota // there has been none yet: nothing starts, what runs is left to its shim
-	holding
-	ended
+	leasePending leaseState = iota // there has been none yet: nothing starts, what runs is left to its shim
+	leaseHeld
+	leaseExpired
 )
 
 const (
-	// early is how long before the end of the lease exclusive tasks are ended:
+	// fenceMargin is how long before the end of the lease exclusive tasks are ended:
 	// they have to be gone when it is over.
-	early = 1500 * time.Millisecond
-	// farewell is what they get between the signal to stop and the kill, which
+	fenceMargin = 1500 * time.Millisecond
+	// fenceGrace is what they get between the signal to stop and the kill, which
 	// comes before their shims' own (lease.Margin).
-	farewell = 800 * time.Millisecond
-	// every is how often the file follows the lease.
-	every = time.Second
+	fenceGrace = 800 * time.Millisecond
+	// leaseWriteInterval is how often the file follows the lease.
+	leaseWriteInterval = time.Second
 )
 
 // firstLease is what a node has at least when it calls for the first time.
@@ -77,7 +77,7 @@ func newFence(cfg fenceConfig) *fence {
 		cfg.clock = bootClock
 	}
 	f := &fence{cfg: cfg, changed: make(chan struct{}), wake: make(chan struct{}, 1)}
-	f.waits = cfg.clock.mono().Add(firstLease)
+	f.pendingUntil = cfg.clock.mono().Add(firstLease)
 	if cfg.file == "" {
 		return f
 	}
@@ -96,19 +96,19 @@ func newFence(cfg fenceConfig) *fence {
 func (f *fence) Assignments(node string) []stack.Assignment {
 	list := f.cfg.client.Assignments(node)
 	for {
-		some := slices.ContainsFunc(list, exclusive)
-		now := f.look(some)
-		if list = f.cfg.client.Assignments(node); slices.ContainsFunc(list, exclusive) == some {
-			return now.show(list)
+		hasExclusive := slices.ContainsFunc(list, exclusive)
+		now := f.refresh(hasExclusive)
+		if list = f.cfg.client.Assignments(node); slices.ContainsFunc(list, exclusive) == hasExclusive {
+			return now.filter(list)
 		}
 	}
 }
 
 func exclusive(a stack.Assignment) bool { return a.Service != nil && a.Service.Exclusive }
 
-// show is the list as the agent may see it.
-func (h hold) show(list []stack.Assignment) []stack.Assignment {
-	if h == holding {
+// filter is the list as the agent may see it.
+func (s leaseState) filter(list []stack.Assignment) []stack.Assignment {
+	if s == leaseHeld {
 		return list
 	}
 	list = slices.Clone(list)
@@ -116,8 +116,8 @@ func (h hold) show(list []stack.Assignment) []stack.Assignment {
 		t := &list[i].Task
 		switch {
 		case !exclusive(list[i]):
-		case h == ended:
-			grace := farewell
+		case s == leaseExpired:
+			grace := fenceGrace
 			t.Desired, t.Grace = stack.DesiredRemove, &grace
 		case t.Desired == stack.DesiredRun:
 			t.Desired = stack.DesiredCreate
@@ -126,31 +126,31 @@ func (h hold) show(list []stack.Assignment) []stack.Assignment {
 	return list
 }
 
-// look finds out how it stands, some being whether there are exclusive tasks.
-func (f *fence) look(some bool) hold {
+// refresh finds out how it stands, some being whether there are exclusive tasks.
+func (f *fence) refresh(hasExclusive bool) leaseState {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if some != f.some {
-		f.some, f.held, f.waits = some, false, f.cfg.clock.mono().Add(firstLease)
+	if hasExclusive != f.hasExclusive {
+		f.hasExclusive, f.held, f.pendingUntil = hasExclusive, false, f.cfg.clock.mono().Add(firstLease)
 		select {
 		case f.wake <- struct{}{}:
 		default:
 		}
 	}
-	return f.lookLocked()
+	return f.refreshLocked()
 }
 
-// lookLocked finds out how it stands, and sees to it that the file says so first.
-func (f *fence) lookLocked() hold {
-	end, now := f.endLocked(), ended
+// refreshLocked finds out how it stands, and sees to it that the file says so first.
+func (f *fence) refreshLocked() leaseState {
+	end, now := f.endLocked(), leaseExpired
 	switch left := time.Duration(end - f.cfg.clock.boot()); {
-	case left > early && f.writeLocked(end):
-		now, f.held = holding, true
-	case !f.held && f.cfg.clock.mono().Before(f.waits):
-		now = waiting
+	case left > fenceMargin && f.writeLocked(end):
+		now, f.held = leaseHeld, true
+	case !f.held && f.cfg.clock.mono().Before(f.pendingUntil):
+		now = leasePending
 	}
-	if now != f.told {
-		f.told = now
+	if now != f.state {
+		f.state = now
 		close(f.changed)
 		f.changed = make(chan struct{})
 	}
@@ -172,7 +172,7 @@ func (f *fence) endLocked() int64 {
 // writeLocked makes the file say end, and says whether it does. There is no file
 // to keep while nothing needs it.
 func (f *fence) writeLocked(end int64) bool {
-	if f.cfg.file == "" || f.written == end || !f.some {
+	if f.cfg.file == "" || f.written == end || !f.hasExclusive {
 		return true
 	}
 	return f.store(end)
@@ -214,10 +214,10 @@ func (f *fence) run(ctx context.Context) error {
 	for {
 		f.mu.Lock()
 		var next <-chan time.Time
-		if f.some {
-			pause := early / 6 // it may come back at any time
-			if f.lookLocked() == holding {
-				pause = min(every, time.Duration(f.endLocked()-f.cfg.clock.boot())-early)
+		if f.hasExclusive {
+			pause := fenceMargin / 6 // it may come back at any time
+			if f.refreshLocked() == leaseHeld {
+				pause = min(leaseWriteInterval, time.Duration(f.endLocked()-f.cfg.clock.boot())-fenceMargin)
 			}
 			next = time.After(max(pause, 10*time.Millisecond))
 		}

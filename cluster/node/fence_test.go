@@ -37,7 +37,7 @@ func (s *session) Term() (from, until time.Time) {
 	return s.from, s.until
 }
 
-func (s *session) grant(h *hands) {
+func (s *session) grant(h *fakeClocks) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.from, s.until = h.mono, h.mono.Add(firstLease)
@@ -50,25 +50,25 @@ func tasks(exclusive ...bool) (list []stack.Assignment) {
 	return list
 }
 
-// fencing is a fence with what it needs. Its clock begins an hour after boot.
-type fencing struct {
+// fenceFixture is a fence with what it needs. Its clock begins an hour after boot.
+type fenceFixture struct {
 	*testing.T
-	*hands
+	*fakeClocks
 	*session
 	cfg   fenceConfig
 	f     *fence
 	alone bool
 }
 
-func newFencing(t *testing.T, alone bool, list []stack.Assignment) *fencing {
-	x := &fencing{T: t, hands: newHands(), session: &session{tasks: list}, alone: alone}
-	x.cfg = fenceConfig{client: x.session, file: filepath.Join(t.TempDir(), "lease"), alone: func() bool { return x.alone }, clock: x.hands.clock(), log: slog.New(slog.DiscardHandler)}
+func newFenceFixture(t *testing.T, alone bool, list []stack.Assignment) *fenceFixture {
+	x := &fenceFixture{T: t, fakeClocks: newFakeClocks(), session: &session{tasks: list}, alone: alone}
+	x.cfg = fenceConfig{client: x.session, file: filepath.Join(t.TempDir(), "lease"), alone: func() bool { return x.alone }, clock: x.fakeClocks.clock(), log: slog.New(slog.DiscardHandler)}
 	x.f = newFence(x.cfg)
 	return x
 }
 
 // shows checks what the agent is told to do with each task, and the file.
-func (x *fencing) shows(what string, end int64, want ...stack.Desired) {
+func (x *fenceFixture) shows(what string, end int64, want ...stack.Desired) {
 	x.Helper()
 	list := x.f.Assignments("n")
 	for i, w := range want {
@@ -83,27 +83,27 @@ func (x *fencing) shows(what string, end int64, want ...stack.Desired) {
 }
 
 func TestWhatIsExclusiveRunsUnderALeaseOnly(t *testing.T) {
-	x := newFencing(t, false, tasks(true, false))
+	x := newFenceFixture(t, false, tasks(true, false))
 	x.shows("no lease yet", 0, stack.DesiredCreate, stack.DesiredRun)
-	x.grant(x.hands)
+	x.grant(x.fakeClocks)
 	end := x.boot + int64(firstLease)
 	x.shows("a lease", end, stack.DesiredRun, stack.DesiredRun)
-	x.run(firstLease - early - time.Millisecond)
+	x.run(firstLease - fenceMargin - time.Millisecond)
 	x.shows("almost to its end", end, stack.DesiredRun, stack.DesiredRun)
 	x.run(time.Millisecond)
 	x.shows("near its end", end, stack.DesiredRemove, stack.DesiredRun)
-	x.grant(x.hands)
+	x.grant(x.fakeClocks)
 	x.shows("again", x.boot+int64(firstLease), stack.DesiredRun, stack.DesiredRun)
 	x.sleep(time.Hour)
-	x.shows("after a night", end+int64(firstLease-early), stack.DesiredRemove, stack.DesiredRun)
+	x.shows("after a night", end+int64(firstLease-fenceMargin), stack.DesiredRemove, stack.DesiredRun)
 	if x.session.tasks[0].Task.Desired != stack.DesiredRun {
 		t.Error("the session's own list was changed")
 	}
 }
 
 func TestWithoutExclusiveTasksNoFileIsKept(t *testing.T) {
-	x := newFencing(t, false, tasks(false))
-	x.grant(x.hands)
+	x := newFenceFixture(t, false, tasks(false))
+	x.grant(x.fakeClocks)
 	x.shows("none", 0, stack.DesiredRun)
 	x.session.tasks = tasks(true)
 	x.shows("one", x.boot+int64(firstLease), stack.DesiredRun)
@@ -111,7 +111,7 @@ func TestWithoutExclusiveTasksNoFileIsKept(t *testing.T) {
 
 // Who has no session for a lease's time after its start gives up.
 func TestALeaseThatNeverComes(t *testing.T) {
-	x := newFencing(t, false, tasks(true))
+	x := newFenceFixture(t, false, tasks(true))
 	x.shows("at the start", 0, stack.DesiredCreate)
 	x.run(firstLease)
 	x.shows("later", 0, stack.DesiredRemove)
@@ -119,15 +119,15 @@ func TestALeaseThatNeverComes(t *testing.T) {
 
 // The next daemon goes on under the lease that the one before has left.
 func TestARestartedDaemonInheritsTheLease(t *testing.T) {
-	x := newFencing(t, false, tasks(true))
-	x.grant(x.hands)
+	x := newFenceFixture(t, false, tasks(true))
+	x.grant(x.fakeClocks)
 	end := x.boot + int64(firstLease)
 	x.shows("before", end, stack.DesiredRun)
 	x.run(time.Second)
 	x.session.from, x.session.until = time.Time{}, time.Time{}
 	x.f = newFence(x.cfg)
 	x.shows("after", end, stack.DesiredRun)
-	x.run(firstLease - early - time.Second)
+	x.run(firstLease - fenceMargin - time.Second)
 	x.shows("no session came", end, stack.DesiredRemove)
 	x.f = newFence(x.cfg)
 	x.shows("one that begins after the end", end, stack.DesiredCreate)
@@ -135,12 +135,12 @@ func TestARestartedDaemonInheritsTheLease(t *testing.T) {
 
 // Alone, there is nobody else to run anything; that ends when others come.
 func TestAMachineAlone(t *testing.T) {
-	x := newFencing(t, true, tasks(true))
+	x := newFenceFixture(t, true, tasks(true))
 	x.shows("alone", lease.Never, stack.DesiredRun)
 	x.run(time.Hour)
 	x.shows("for long", lease.Never, stack.DesiredRun)
 	x.alone = false // it opens its cluster to others, and goes on as it is
-	x.grant(x.hands)
+	x.grant(x.fakeClocks)
 	end := x.boot + int64(firstLease)
 	x.shows("with others", end, stack.DesiredRun)
 	x.run(firstLease)
@@ -155,7 +155,7 @@ func TestAMachineAlone(t *testing.T) {
 
 // A lease is for what was told with it, not for what was told before.
 func TestALeaseThatComesWhileTheTasksAreRead(t *testing.T) {
-	x := newFencing(t, false, tasks(true))
+	x := newFenceFixture(t, false, tasks(true))
 	reads := 0
 	x.session.asked = func() {
 		if reads++; reads == 1 { // the list was read; then it changes, and the lease comes
@@ -172,10 +172,10 @@ func TestALeaseThatComesWhileTheTasksAreRead(t *testing.T) {
 }
 
 func TestALeaseThatCannotBeWrittenDoesNotCount(t *testing.T) {
-	x := newFencing(t, false, tasks(true))
+	x := newFenceFixture(t, false, tasks(true))
 	x.cfg.file = filepath.Join(x.cfg.file, "no", "such", "directory")
 	x.f = newFence(x.cfg)
-	x.grant(x.hands)
+	x.grant(x.fakeClocks)
 	if got := x.f.Assignments("n")[0].Task.Desired; got == stack.DesiredRun {
 		t.Error(got)
 	}
@@ -183,10 +183,10 @@ func TestALeaseThatCannotBeWrittenDoesNotCount(t *testing.T) {
 
 // run keeps the file at the lease, and tells the agent of its end.
 func TestTheFileFollowsTheLease(t *testing.T) {
-	x := newFencing(t, false, tasks(true))
+	x := newFenceFixture(t, false, tasks(true))
 	x.cfg.clock = bootClock
 	x.f = newFence(x.cfg)
-	now := newHands()
+	now := newFakeClocks()
 	x.grant(now)
 	x.f.Assignments("n")
 	first, err := lease.Read(x.cfg.file)

@@ -17,57 +17,57 @@ const portsPath = "/cluster/v1/ports"
 // maxPorts bounds the ports of one question.
 const maxPorts = 4096
 
-// portsAsked is the question, portsTaken the answer.
-type portsAsked struct {
+// portsRequest is the question, portsTaken the answer.
+type portsRequest struct {
 	Ports []stack.Port `json:"ports"`
 }
 
-type portsTaken struct {
+type portsResponse struct {
 	Taken []string `json:"taken,omitempty"` // a sentence for each that a process has
 }
 
 // nodePorts fits cluster.NodePorts.
-type nodePorts struct{ e *epoch }
+type nodePorts struct{ ms *membership }
 
 // PortsTaken asks one node, which may be this one.
 func (p nodePorts) PortsTaken(ctx context.Context, node string, ports []stack.Port) ([]string, error) {
-	if node == p.e.node {
-		return p.e.portsTaken(ports), nil
+	if node == p.ms.node {
+		return p.ms.portsTaken(ports), nil
 	}
-	var a portsTaken
-	if err := post(ctx, p.e.port.HTTPClient(node), "http://"+node+portsPath, portsAsked{ports}, &a); err != nil {
+	var a portsResponse
+	if err := post(ctx, p.ms.port.HTTPClient(node), "http://"+node+portsPath, portsRequest{ports}, &a); err != nil {
 		return nil, fmt.Errorf("ask node %s for its ports: %w", node, err)
 	}
 	return a.Taken, nil
 }
 
-func (e *epoch) portsTaken(ports []stack.Port) []string {
-	if e.n.cfg.PortsTaken == nil {
+func (ms *membership) portsTaken(ports []stack.Port) []string {
+	if ms.n.cfg.PortsTaken == nil {
 		return nil
 	}
-	return e.n.cfg.PortsTaken(ports)
+	return ms.n.cfg.PortsTaken(ports)
 }
 
-// portsHandler answers managers.
-func (e *epoch) portsHandler(w http.ResponseWriter, r *http.Request) {
+// handlePorts answers managers.
+func (ms *membership) handlePorts(w http.ResponseWriter, r *http.Request) {
 	peer, _ := port.PeerOf(r)
-	if !e.manages(peer) {
-		refuse(w, http.StatusForbidden, refusal{Message: "only a manager asks for a node's ports: " + runtime.ErrForbidden.Error()})
+	if !ms.isManager(peer) {
+		writeError(w, http.StatusForbidden, errorResponse{Message: "only a manager asks for a node's ports: " + runtime.ErrForbidden.Error()})
 		return
 	}
-	var q portsAsked
-	if !question(w, r, &q) {
+	var req portsRequest
+	if !readRequest(w, r, &req) {
 		return
 	}
-	if len(q.Ports) > maxPorts {
-		refuse(w, http.StatusBadRequest, refusal{Message: fmt.Sprintf("%d ports in one question", len(q.Ports))})
+	if len(req.Ports) > maxPorts {
+		writeError(w, http.StatusBadRequest, errorResponse{Message: fmt.Sprintf("%d ports in one question", len(req.Ports))})
 		return
 	}
-	say(w, portsTaken{e.portsTaken(q.Ports)})
+	writeResponse(w, portsResponse{ms.portsTaken(req.Ports)})
 }
 
-// manages reports whether a peer is a manager, as far as this node knows.
-func (e *epoch) manages(p identity.Peer) bool {
-	role, known := e.roleOf(p)
+// isManager reports whether a peer is a manager, as far as this node knows.
+func (ms *membership) isManager(p identity.Peer) bool {
+	role, known := ms.roleOf(p)
 	return known && role == stack.RoleManager
 }

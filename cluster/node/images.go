@@ -13,8 +13,8 @@ import (
 // holdersPath answers which nodes have an image.
 const holdersPath = "/cluster/v1/holders"
 
-// maxStrays is how many nodes are asked for an image when it is not known who has it.
-const maxStrays = 8
+// maxGuesses is how many nodes are asked for an image when it is not known who has it.
+const maxGuesses = 8
 
 // holders is a question for the nodes that have an image, and its answer.
 type holders struct {
@@ -25,29 +25,29 @@ type holders struct {
 // Holders lists nodes that may have an image: those of which the leader knows it
 // first, then some others that are up.
 func (n *Node) Holders(ctx context.Context, key string) []string {
-	e := n.now()
-	if e.memberNow() == nil {
+	ms := n.current()
+	if ms.record() == nil {
 		return nil
 	}
 	limited, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	var found holders
-	if m := e.managing(); m != nil && m.Leading() {
-		found.Nodes = e.stock.holders(key)
+	if m := ms.currentManager(); m != nil && m.Leading() {
+		found.Nodes = ms.inventory.holders(key)
 	} else {
-		_ = e.ask(limited, holdersPath, holders{Key: key}, &found) // without an answer some nodes are asked themselves
+		_ = ms.callLeader(limited, holdersPath, holders{Key: key}, &found) // without an answer some nodes are asked themselves
 	}
-	var known, strays []string
-	for _, p := range e.peers() {
+	var known, guesses []string
+	for _, p := range ms.peers() {
 		switch {
 		case p.Down:
 		case slices.Contains(found.Nodes, p.ID):
 			known = append(known, p.ID)
-		case len(strays) < maxStrays: // an image that came a moment ago is not on the leader's list yet
-			strays = append(strays, p.ID)
+		case len(guesses) < maxGuesses: // an image that came a moment ago is not on the leader's list yet
+			guesses = append(guesses, p.ID)
 		}
 	}
-	return append(known, strays...)
+	return append(known, guesses...)
 }
 
 // wantedPath answers which images stacks have.
@@ -65,22 +65,22 @@ type ImagesAnswer struct {
 	Stacks []string          `json:"stacks,omitempty"` // those that exist
 }
 
-// imagesAtOnce keeps a question below maxQuestion.
-const imagesAtOnce = 1000
+// imagesPerRequest keeps a question below maxQuestion.
+const imagesPerRequest = 1000
 
 // ImagesWanted asks the manager that leads.
-func (n *Node) ImagesWanted(ctx context.Context, q ImagesQuestion) (a ImagesAnswer, err error) {
-	e := n.now()
+func (n *Node) ImagesWanted(ctx context.Context, req ImagesQuestion) (a ImagesAnswer, err error) {
+	ms := n.current()
 	a.Wanted = map[string]string{}
-	for ids := range slices.Chunk(slices.Sorted(maps.Keys(q.Images)), imagesAtOnce) {
-		part, got := ImagesQuestion{Images: map[string][]string{}, Stacks: q.Stacks}, ImagesAnswer{}
+	for ids := range slices.Chunk(slices.Sorted(maps.Keys(req.Images)), imagesPerRequest) {
+		part, got := ImagesQuestion{Images: map[string][]string{}, Stacks: req.Stacks}, ImagesAnswer{}
 		for _, id := range ids {
-			part.Images[id] = q.Images[id]
+			part.Images[id] = req.Images[id]
 		}
-		if m := e.managing(); m != nil && m.Leading() {
+		if m := ms.currentManager(); m != nil && m.Leading() {
 			got, err = wantedImages(ctx, m, part)
 		} else {
-			err = e.askOnce(ctx, wantedPath, part, &got)
+			err = ms.callLeaderOnce(ctx, wantedPath, part, &got)
 		}
 		if err != nil {
 			return ImagesAnswer{}, err
@@ -91,11 +91,11 @@ func (n *Node) ImagesWanted(ctx context.Context, q ImagesQuestion) (a ImagesAnsw
 	return a, nil
 }
 
-func wantedImages(ctx context.Context, m *cluster.Manager, q ImagesQuestion) (a ImagesAnswer, err error) {
-	if a.Wanted, err = m.ImagesWanted(ctx, q.Images); err != nil {
+func wantedImages(ctx context.Context, m *cluster.Manager, req ImagesQuestion) (a ImagesAnswer, err error) {
+	if a.Wanted, err = m.ImagesWanted(ctx, req.Images); err != nil {
 		return a, err
 	}
-	for _, s := range q.Stacks {
+	for _, s := range req.Stacks {
 		if m.HasStack(s) {
 			a.Stacks = append(a.Stacks, s)
 		}
@@ -104,11 +104,11 @@ func wantedImages(ctx context.Context, m *cluster.Manager, q ImagesQuestion) (a 
 }
 
 // Client speaks to a node's port.
-func (n *Node) Client(node string) *http.Client { return n.now().port.HTTPClient(node) }
+func (n *Node) Client(node string) *http.Client { return n.current().port.HTTPClient(node) }
 
 // Name is what people call a node.
 func (n *Node) Name(node string) string {
-	for _, p := range n.now().peers() {
+	for _, p := range n.current().peers() {
 		if p.ID == node && p.Hostname != "" {
 			return p.Hostname
 		}
@@ -117,4 +117,4 @@ func (n *Node) Name(node string) string {
 }
 
 // Refresh tells the leader what this node has now.
-func (n *Node) Refresh() { n.now().client.Refresh() }
+func (n *Node) Refresh() { n.current().client.Refresh() }

@@ -15,26 +15,26 @@ import (
 type inventory struct {
 	self   string // this node
 	mu     sync.Mutex
-	own    stock            // guarded by mu
-	have   map[string]stock // guarded by mu: of the others
-	change chan struct{}    // guarded by mu; nil until somebody asks
+	own    nodeInventory            // guarded by mu
+	others map[string]nodeInventory // guarded by mu: of the others
+	change chan struct{}            // guarded by mu; nil until somebody asks
 }
 
-// stock of one node; a new one of the same content has the same version.
-type stock struct {
+// nodeInventory of one node; a new one of the same content has the same version.
+type nodeInventory struct {
 	images, volumes []string
 	version         uint64
 }
 
-func stockOf(d *dispatch.Description) stock {
-	return stock{d.Images, d.Volumes, digest(d)}
+func inventoryOf(d *dispatch.Description) nodeInventory {
+	return nodeInventory{d.Images, d.Volumes, digest(d)}
 }
 
 // Inventory fits loop.Inventory.
 func (v *inventory) Inventory(node string) (images, volumes []string, version uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	s := v.have[node]
+	s := v.others[node]
 	if node == v.self {
 		s = v.own
 	}
@@ -52,24 +52,24 @@ func (v *inventory) Changed() <-chan struct{} {
 }
 
 // set takes what all other nodes have.
-func (v *inventory) set(have map[string]stock) {
+func (v *inventory) set(have map[string]nodeInventory) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	same := maps.EqualFunc(v.have, have, func(a, b stock) bool { return a.version == b.version })
-	v.have = have
-	v.tellLocked(same)
+	same := maps.EqualFunc(v.others, have, func(a, b nodeInventory) bool { return a.version == b.version })
+	v.others = have
+	v.notifyLocked(same)
 }
 
 // setOwn takes what this node has: a leader has no session with itself.
-func (v *inventory) setOwn(s stock) {
+func (v *inventory) setOwn(s nodeInventory) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	same := v.own.version == s.version
 	v.own = s
-	v.tellLocked(same)
+	v.notifyLocked(same)
 }
 
-func (v *inventory) tellLocked(same bool) {
+func (v *inventory) notifyLocked(same bool) {
 	if !same && v.change != nil {
 		close(v.change)
 		v.change = nil
@@ -81,7 +81,7 @@ func (v *inventory) holders(image string) (nodes []string) {
 	image = strings.TrimPrefix(strings.TrimPrefix(image, "docker.io/"), "library/")
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for node, s := range v.have {
+	for node, s := range v.others {
 		if slices.Contains(s.images, image) {
 			nodes = append(nodes, node)
 		}
@@ -93,13 +93,13 @@ func (v *inventory) holders(image string) (nodes []string) {
 	return nodes
 }
 
-// lonely are the images that one node alone has told to be rare, with that node.
+// soleHolders are the images that one node alone has told to be rare, with that node.
 // Only nodes that are up count; those that are lost are remembered.
-func (v *inventory) lonely(up map[string]bool) map[string]string {
+func (v *inventory) soleHolders(up map[string]bool) map[string]string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	found, several := map[string]string{}, map[string]bool{}
-	look := func(node string, s stock) {
+	look := func(node string, s nodeInventory) {
 		if !up[node] {
 			return
 		}
@@ -114,7 +114,7 @@ func (v *inventory) lonely(up map[string]bool) map[string]string {
 			found[digest] = node
 		}
 	}
-	for node, s := range v.have {
+	for node, s := range v.others {
 		look(node, s)
 	}
 	look(v.self, v.own)
@@ -126,9 +126,9 @@ func (v *inventory) lonely(up map[string]bool) map[string]string {
 func (v *inventory) follow(ctx context.Context, s *dispatch.Server) error {
 	for {
 		changed := s.Changed()
-		have := map[string]stock{}
+		have := map[string]nodeInventory{}
 		for node, c := range s.Sessions() {
-			have[node] = stockOf(&c.Description)
+			have[node] = inventoryOf(&c.Description)
 		}
 		delete(have, v.self)
 		v.set(have)

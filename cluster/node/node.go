@@ -69,14 +69,14 @@ type Node struct {
 	id   *identity.Store
 	ring *seal.Ring
 
-	turn  sync.Mutex      // held while the machine changes its place
-	turns chan transition // to Run
-	moved chan struct{}   // capacity 1: links, addresses or routes have changed
+	transitionMu sync.Mutex      // held while the machine changes its place
+	transitions  chan transition // to Run
+	linksChanged chan struct{}   // capacity 1: links, addresses or routes have changed
 
-	mu      sync.Mutex // guards what follows
-	epoch   *epoch
-	handler http.Handler  // for the other nodes' requests; nil: none but the cluster's own
-	changed chan struct{} // closed and replaced when the epoch's state or view changes
+	mu         sync.Mutex // guards what follows
+	membership *membership
+	handler    http.Handler  // for the other nodes' requests; nil: none but the cluster's own
+	changed    chan struct{} // closed and replaced when the epoch's state or view changes
 }
 
 // transition is what happens between two epochs. It opens the next one.
@@ -94,7 +94,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		cfg.GossipPort = DefaultGossipPort
 	}
 	cfg.Facts.Format = state.Format
-	n := &Node{cfg: cfg, log: cfg.Log, dir: filepath.Join(cfg.DataDir, "node"), turns: make(chan transition), moved: make(chan struct{}, 1), changed: make(chan struct{})}
+	n := &Node{cfg: cfg, log: cfg.Log, dir: filepath.Join(cfg.DataDir, "node"), transitions: make(chan transition), linksChanged: make(chan struct{}, 1), changed: make(chan struct{})}
 	if err := os.MkdirAll(n.dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -109,28 +109,28 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return n, n.begin(ctx, m)
+	return n, n.startMembership(ctx, m)
 }
 
-// begin opens an epoch.
-func (n *Node) begin(ctx context.Context, m *member) error {
-	if err := n.tidy(m); err != nil {
+// startMembership opens an epoch.
+func (n *Node) startMembership(ctx context.Context, m *memberRecord) error {
+	if err := n.removeStaleFiles(m); err != nil {
 		return err
 	}
-	e, err := n.openEpoch(ctx, m)
+	ms, err := n.openMembership(ctx, m)
 	if err != nil {
 		return err
 	}
 	n.mu.Lock()
-	n.epoch = e
+	n.membership = ms
 	n.mu.Unlock()
 	n.notify()
 	return nil
 }
 
-// tidy removes what m is not to have. Changes of a machine's place take several
+// removeStaleFiles removes what m is not to have. Changes of a machine's place take several
 // files, and may be cut off between any two.
-func (n *Node) tidy(m *member) error {
+func (n *Node) removeStaleFiles(m *memberRecord) error {
 	switch {
 	case m == nil:
 		if _, certified := n.id.Self(); certified { // of a cluster that this machine had not entered yet
@@ -152,17 +152,17 @@ func (n *Node) tidy(m *member) error {
 func (n *Node) stateDir() string { return filepath.Join(n.cfg.DataDir, "cluster") }
 
 // Close closes what Open opened, after Run has returned.
-func (n *Node) Close() error { return n.now().close() }
+func (n *Node) Close() error { return n.current().close() }
 
-// now is the present epoch.
-func (n *Node) now() *epoch {
+// current is the present epoch.
+func (n *Node) current() *membership {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.epoch
+	return n.membership
 }
 
 // Manager is this machine's copy of the replicated state; nil on a worker.
-func (n *Node) Manager() *cluster.Manager { return n.now().managing() }
+func (n *Node) Manager() *cluster.Manager { return n.current().currentManager() }
 
 // Serve sets what answers the other nodes' requests.
 func (n *Node) Serve(h http.Handler) {
@@ -187,42 +187,42 @@ func (n *Node) notify() {
 
 // Run does this machine's part until ctx ends. A leader hands over before.
 func (n *Node) Run(ctx context.Context) error {
-	if e := n.now(); e.memberNow() != nil && e.memberNow().Leaving {
-		if err := e.depart(ctx, true); err != nil {
+	if ms := n.current(); ms.record() != nil && ms.record().Leaving {
+		if err := ms.depart(ctx, true); err != nil {
 			n.log.Warn("leave without a word to the others", "error", err)
 		}
-		if err := n.swap(ctx, n.finishLeaving); err != nil {
+		if err := n.applyTransition(ctx, n.finishLeaving); err != nil {
 			return err
 		}
 	}
 	for {
-		t, err := n.runEpoch(ctx, n.now())
+		t, err := n.runMembership(ctx, n.current())
 		if t == nil {
 			return err
 		}
-		old := n.now()
-		t.done <- n.swap(ctx, t.do)
-		if n.now() == old {
-			return errNoEpoch
+		old := n.current()
+		t.done <- n.applyTransition(ctx, t.do)
+		if n.current() == old {
+			return errNoMembership
 		}
 	}
 }
 
-var errNoEpoch = errors.New("this node can be neither what it was nor what it was to be; the log says why")
+var errNoMembership = errors.New("this node can be neither what it was nor what it was to be; the log says why")
 
-// swap does a transition. When it fails and no epoch was opened, the one before is opened again.
-func (n *Node) swap(ctx context.Context, do func(context.Context) error) error {
-	old := n.now()
+// applyTransition does a transition. When it fails and no epoch was opened, the one before is opened again.
+func (n *Node) applyTransition(ctx context.Context, do func(context.Context) error) error {
+	old := n.current()
 	if err := old.close(); err != nil {
 		n.log.Error("close", "error", err)
 	}
 	err := do(ctx)
-	if n.now() != old {
+	if n.current() != old {
 		return err
 	}
 	m, readErr := readMember(n.dir)
 	if readErr == nil {
-		readErr = n.begin(ctx, m)
+		readErr = n.startMembership(ctx, m)
 	}
 	if readErr != nil {
 		n.log.Error("this node cannot go on as it was", "error", readErr)
@@ -230,29 +230,29 @@ func (n *Node) swap(ctx context.Context, do func(context.Context) error) error {
 	return errors.Join(err, readErr)
 }
 
-// runEpoch runs an epoch until ctx ends, it fails, or a transition is asked for.
-func (n *Node) runEpoch(ctx context.Context, e *epoch) (*transition, error) {
+// runMembership runs an epoch until ctx ends, it fails, or a transition is asked for.
+func (n *Node) runMembership(ctx context.Context, ms *membership) (*transition, error) {
 	inner, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	ended := make(chan error, 1)
-	go func() { ended <- e.run(inner) }()
+	go func() { ended <- ms.run(inner) }()
 	select {
 	case err := <-ended:
 		return nil, err
-	case t := <-n.turns:
+	case t := <-n.transitions:
 		cancel()
-		n.over(<-ended) // the transition begins when nothing of the epoch runs any more
+		n.logStopError(<-ended) // the transition begins when nothing of the epoch runs any more
 		return &t, nil
 	case <-ctx.Done():
-		e.handOver()
+		ms.handOver()
 		cancel()
-		n.over(<-ended)
+		n.logStopError(<-ended)
 		return nil, ctx.Err()
 	}
 }
 
-// over tells what an epoch ended with that was told to end: nobody else learns of it.
-func (n *Node) over(err error) {
+// logStopError tells what an epoch ended with that was told to end: nobody else learns of it.
+func (n *Node) logStopError(err error) {
 	if err != nil && !errors.Is(err, context.Canceled) {
 		n.log.Warn("this node's work did not end as it should", "error", err)
 	}
@@ -260,15 +260,15 @@ func (n *Node) over(err error) {
 
 // handOver lets another manager lead before this one ends, so that nobody has to
 // find out that it has.
-func (e *epoch) handOver() {
-	m := e.managing()
-	if m == nil || !m.Leading() || len(e.managers()) == 1 {
+func (ms *membership) handOver() {
+	m := ms.currentManager()
+	if m == nil || !m.Leading() || len(ms.managers()) == 1 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), farewellTime)
+	ctx, cancel := context.WithTimeout(context.Background(), handOverTimeout)
 	defer cancel()
 	if err := m.HandOver(ctx); err != nil {
-		e.log.Warn("hand over before the end", "error", err)
+		ms.log.Warn("hand over before the end", "error", err)
 	}
 }
 
@@ -276,25 +276,25 @@ func (e *epoch) handOver() {
 // replace its tasks at once instead of waiting for a word. What it knows can
 // still be read.
 func (n *Node) Withdraw() error {
-	if g := n.now().gossiping(); g != nil {
+	if g := n.current().currentGossip(); g != nil {
 		return g.Close()
 	}
 	return nil
 }
 
-// farewellTime bounds what a daemon that ends does for the others.
-const farewellTime = 3 * time.Second
+// handOverTimeout bounds what a daemon that ends does for the others.
+const handOverTimeout = 3 * time.Second
 
-// transit asks Run for a transition and waits until it is over.
-func (n *Node) transit(ctx context.Context, do func(context.Context) error) error {
+// requestTransition asks Run for a transition and waits until it is over.
+func (n *Node) requestTransition(ctx context.Context, do func(context.Context) error) error {
 	t := transition{do: do, done: make(chan error, 1)}
 	select {
-	case n.turns <- t:
+	case n.transitions <- t:
 		return <-t.done
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// askTimeout bounds a question to another node.
-const askTimeout = 10 * time.Second
+// requestTimeout bounds a question to another node.
+const requestTimeout = 10 * time.Second

@@ -20,70 +20,70 @@ const (
 	departPath = "/cluster/v1/depart"
 )
 
-// maxQuestion bounds what another node may send, bytes.
-const maxQuestion = 1 << 20
+// maxBodySize bounds what another node may send, bytes.
+const maxBodySize = 1 << 20
 
-// refusal is the body of an answer that is none.
-type refusal struct {
+// errorResponse is the body of an answer that is none.
+type errorResponse struct {
 	Message string `json:"message"`
 	Leader  string `json:"leader,omitempty"` // whom to ask instead
 	Addr    string `json:"addr,omitempty"`   // of the leader
 }
 
-// renewal is a node's request for new papers.
-type renewal struct {
+// renewRequest is a node's request for new papers.
+type renewRequest struct {
 	CSR []byte `json:"csr"` // PEM
 }
 
 // handler answers the other nodes.
-func (e *epoch) handler() http.Handler {
+func (ms *membership) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+port.RootPath, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/x-pem-file")
-		w.Write(e.n.id.Roots()) //nolint:errcheck // who asked has gone
+		w.Write(ms.n.id.Roots()) //nolint:errcheck // who asked has gone
 	})
 	mux.HandleFunc("POST "+port.JoinPath, func(w http.ResponseWriter, r *http.Request) {
-		answer(e, w, r, func(ctx context.Context, m *cluster.Manager, a cluster.Admission) (cluster.Papers, error) {
-			return m.Admit(ctx, a)
+		serveAsLeader(ms, w, r, func(ctx context.Context, m *cluster.Manager, resp cluster.Admission) (cluster.Papers, error) {
+			return m.Admit(ctx, resp)
 		})
 	})
 	mux.HandleFunc("POST "+renewPath, func(w http.ResponseWriter, r *http.Request) {
-		answer(e, w, r, func(ctx context.Context, m *cluster.Manager, q renewal) (cluster.Papers, error) {
+		serveAsLeader(ms, w, r, func(ctx context.Context, m *cluster.Manager, req renewRequest) (cluster.Papers, error) {
 			p, _ := port.PeerOf(r)
-			return m.Renew(ctx, p.Node, q.CSR)
+			return m.Renew(ctx, p.Node, req.CSR)
 		})
 	})
 	mux.HandleFunc("POST "+departPath, func(w http.ResponseWriter, r *http.Request) {
-		answer(e, w, r, func(ctx context.Context, m *cluster.Manager, _ struct{}) (struct{}, error) {
+		serveAsLeader(ms, w, r, func(ctx context.Context, m *cluster.Manager, _ struct{}) (struct{}, error) {
 			p, _ := port.PeerOf(r)
 			return struct{}{}, m.Depart(ctx, p.Node)
 		})
 	})
 	mux.HandleFunc("POST "+port.StandingPath, func(w http.ResponseWriter, r *http.Request) {
-		answer(e, w, r, func(ctx context.Context, m *cluster.Manager, _ struct{}) (standing, error) {
+		serveAsLeader(ms, w, r, func(ctx context.Context, m *cluster.Manager, _ struct{}) (membershipStatus, error) {
 			if err := m.Verify(ctx); err != nil {
-				return standing{}, err
+				return membershipStatus{}, err
 			}
 			p, _ := port.PeerOf(r)
 			_, ok := m.RoleOf(p.Node)
-			return standing{Member: ok}, nil
+			return membershipStatus{Member: ok}, nil
 		})
 	})
 	mux.HandleFunc("POST "+holdersPath, func(w http.ResponseWriter, r *http.Request) {
-		answer(e, w, r, func(_ context.Context, _ *cluster.Manager, q holders) (holders, error) {
-			return holders{Nodes: e.stock.holders(q.Key)}, nil
+		serveAsLeader(ms, w, r, func(_ context.Context, _ *cluster.Manager, req holders) (holders, error) {
+			return holders{Nodes: ms.inventory.holders(req.Key)}, nil
 		})
 	})
 	mux.HandleFunc("POST "+wantedPath, func(w http.ResponseWriter, r *http.Request) {
-		answer(e, w, r, wantedImages)
+		serveAsLeader(ms, w, r, wantedImages)
 	})
-	mux.HandleFunc("POST "+takePath, e.takeHandler)
-	e.plainHandlers(mux)
-	mux.HandleFunc("POST "+portsPath, e.portsHandler)
+	mux.HandleFunc("POST "+fetchPath, ms.handleFetch)
+	ms.handleAttachments(mux)
+	mux.HandleFunc("POST "+portsPath, ms.handlePorts)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		e.n.mu.Lock()
-		h := e.n.handler
-		e.n.mu.Unlock()
+		ms.n.mu.Lock()
+		h := ms.n.handler
+		ms.n.mu.Unlock()
 		if h == nil {
 			http.NotFound(w, r)
 			return
@@ -93,57 +93,57 @@ func (e *epoch) handler() http.Handler {
 	return mux
 }
 
-// answer reads a question, lets the manager that leads answer it, and says who
+// serveAsLeader reads a question, lets the manager that leads answer it, and says who
 // leads when it is not this one.
-func answer[Q, A any](e *epoch, w http.ResponseWriter, r *http.Request, do func(context.Context, *cluster.Manager, Q) (A, error)) {
-	var q Q
-	if !question(w, r, &q) {
+func serveAsLeader[Q, A any](ms *membership, w http.ResponseWriter, r *http.Request, do func(context.Context, *cluster.Manager, Q) (A, error)) {
+	var req Q
+	if !readRequest(w, r, &req) {
 		return
 	}
-	m := e.managing()
+	m := ms.currentManager()
 	if m == nil {
-		refuse(w, http.StatusMisdirectedRequest, refusal{Message: "this node is a worker; ask a manager"})
+		writeError(w, http.StatusMisdirectedRequest, errorResponse{Message: "this node is a worker; ask a manager"})
 		return
 	}
 	if !m.Leading() {
-		e.misdirect(w, m)
+		ms.redirectToLeader(w, m)
 		return
 	}
-	a, err := do(r.Context(), m, q)
+	resp, err := do(r.Context(), m, req)
 	switch {
 	case err == nil:
-		say(w, a)
+		writeResponse(w, resp)
 	case errors.Is(err, cluster.ErrNotLeader):
-		e.misdirect(w, m)
+		ms.redirectToLeader(w, m)
 	default:
-		refuse(w, status(err), refusal{Message: err.Error()})
+		writeError(w, status(err), errorResponse{Message: err.Error()})
 	}
 }
 
-// question reads what is asked; false: it is refused.
-func question(w http.ResponseWriter, r *http.Request, q any) bool {
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxQuestion)).Decode(q); err != nil {
-		refuse(w, http.StatusBadRequest, refusal{Message: "read the question: " + err.Error()})
+// readRequest reads what is asked; false: it is refused.
+func readRequest(w http.ResponseWriter, r *http.Request, req any) bool {
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBodySize)).Decode(req); err != nil {
+		writeError(w, http.StatusBadRequest, errorResponse{Message: "read the question: " + err.Error()})
 		return false
 	}
 	return true
 }
 
-func say(w http.ResponseWriter, a any) {
+func writeResponse(w http.ResponseWriter, resp any) {
 	w.Header().Set("Content-Type", "application/json")
-	json.NewEncoder(w).Encode(a) //nolint:errcheck // who asked has gone
+	json.NewEncoder(w).Encode(resp) //nolint:errcheck // who asked has gone
 }
 
-func (e *epoch) misdirect(w http.ResponseWriter, m *cluster.Manager) {
-	ref := refusal{Message: "there is no leader at the moment", Leader: m.Leader()}
+func (ms *membership) redirectToLeader(w http.ResponseWriter, m *cluster.Manager) {
+	ref := errorResponse{Message: "there is no leader at the moment", Leader: m.Leader()}
 	if ref.Leader != "" {
 		ref.Message = "this manager does not lead"
-		ref.Addr, _ = e.Addr(ref.Leader) // "": the other looks for itself
+		ref.Addr, _ = ms.Addr(ref.Leader) // "": the other looks for itself
 	}
-	refuse(w, http.StatusMisdirectedRequest, ref)
+	writeError(w, http.StatusMisdirectedRequest, ref)
 }
 
-func refuse(w http.ResponseWriter, code int, r refusal) {
+func writeError(w http.ResponseWriter, code int, r errorResponse) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
 	json.NewEncoder(w).Encode(r) //nolint:errcheck // who asked has gone
@@ -180,18 +180,18 @@ func sentinel(code int) error {
 	return runtime.ErrUnavailable
 }
 
-// misdirected is who leads instead.
-type misdirected struct{ refusal }
+// redirectError is who leads instead.
+type redirectError struct{ errorResponse }
 
-func (m *misdirected) Error() string { return m.Message }
+func (m *redirectError) Error() string { return m.Message }
 
 // post asks one question of one node.
-func post(ctx context.Context, c *http.Client, url string, q, a any) error {
-	body, err := json.Marshal(q)
+func post(ctx context.Context, c *http.Client, url string, req, resp any) error {
+	body, err := json.Marshal(req)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
@@ -203,35 +203,35 @@ func post(ctx context.Context, c *http.Client, url string, q, a any) error {
 		return err
 	}
 	defer res.Body.Close()
-	data, err := io.ReadAll(io.LimitReader(res.Body, maxQuestion))
+	data, err := io.ReadAll(io.LimitReader(res.Body, maxBodySize))
 	if err != nil {
 		return err
 	}
 	if res.StatusCode == http.StatusOK {
-		return json.Unmarshal(data, a)
+		return json.Unmarshal(data, resp)
 	}
-	ref := refusal{Message: res.Status}
+	ref := errorResponse{Message: res.Status}
 	_ = json.Unmarshal(data, &ref) // the status says enough
 	if res.StatusCode == http.StatusMisdirectedRequest {
-		return &misdirected{ref}
+		return &redirectError{ref}
 	}
-	return &denied{res.StatusCode, ref.Message}
+	return &statusError{res.StatusCode, ref.Message}
 }
 
-// denied is what a node says instead of an answer.
-type denied struct {
+// statusError is what a node says instead of an answer.
+type statusError struct {
 	code int // of HTTP
 	text string
 }
 
-func (d *denied) Error() string { return sentinel(d.code).Error() + ": " + d.text }
-func (d *denied) Unwrap() error { return sentinel(d.code) }
+func (d *statusError) Error() string { return sentinel(d.code).Error() + ": " + d.text }
+func (d *statusError) Unwrap() error { return sentinel(d.code) }
 
-// ask asks the manager that leads, wherever it is, until it answers or ctx ends.
-func (e *epoch) ask(ctx context.Context, path string, q, a any) error {
+// callLeader asks the manager that leads, wherever it is, until it answers or ctx ends.
+func (ms *membership) callLeader(ctx context.Context, path string, req, resp any) error {
 	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
-		err := e.askOnce(ctx, path, q, a)
-		if err == nil || final(err) {
+		err := ms.callLeaderOnce(ctx, path, req, resp)
+		if err == nil || isPermanent(err) {
 			return err
 		}
 		select {
@@ -242,24 +242,24 @@ func (e *epoch) ask(ctx context.Context, path string, q, a any) error {
 	}
 }
 
-// final reports whether asking again would be answered in the same way.
-func final(err error) bool {
+// isPermanent reports whether asking again would be answered in the same way.
+func isPermanent(err error) bool {
 	return errors.Is(err, runtime.ErrInvalid) || errors.Is(err, runtime.ErrForbidden) || errors.Is(err, runtime.ErrConflict)
 }
 
-// askOnce asks the leader if it is known, else each manager in turn.
-func (e *epoch) askOnce(ctx context.Context, path string, q, a any) error {
+// callLeaderOnce asks the leader if it is known, else each manager in turn.
+func (ms *membership) callLeaderOnce(ctx context.Context, path string, req, resp any) error {
 	last := runtime.ErrUnavailable
-	next, tried := e.leader(), map[string]bool{}
-	for _, id := range append([]string{next}, e.managers()...) {
+	next, tried := ms.leader(), map[string]bool{}
+	for _, id := range append([]string{next}, ms.managers()...) {
 		for id != "" && !tried[id] {
 			tried[id] = true
-			err := post(ctx, e.port.HTTPClient(id), "http://"+id+path, q, a)
+			err := post(ctx, ms.port.HTTPClient(id), "http://"+id+path, req, resp)
 			if err == nil {
 				return nil
 			}
 			last = err
-			var other *misdirected
+			var other *redirectError
 			if !errors.As(err, &other) {
 				break
 			}
@@ -270,9 +270,9 @@ func (e *epoch) askOnce(ctx context.Context, path string, q, a any) error {
 }
 
 // leader is the node that leads, as far as this one knows; "" when it does not.
-func (e *epoch) leader() string {
-	if m := e.managing(); m != nil {
+func (ms *membership) leader() string {
+	if m := ms.currentManager(); m != nil {
 		return m.Leader()
 	}
-	return e.client.Leader()
+	return ms.client.Leader()
 }

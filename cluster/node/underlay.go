@@ -21,27 +21,27 @@ func dataPath(s string) (string, error) {
 		return "", nil
 	}
 	if a, err := netip.ParseAddr(s); err == nil {
-		if a.IsUnspecified() || a.IsLoopback() || a.IsMulticast() || a.Zone() != "" || !isOwn(s) {
+		if a.IsUnspecified() || a.IsLoopback() || a.IsMulticast() || a.Zone() != "" || !isLocalAddr(s) {
 			return "", fmt.Errorf("--data-path-addr %s: no address of this machine that others can reach: %w", s, runtime.ErrInvalid)
 		}
 		return a.Unmap().String(), nil
 	}
-	if _, err := ofInterface(s); err != nil {
+	if _, err := interfaceAddr(s); err != nil {
 		return "", fmt.Errorf("--data-path-addr %s: %w", s, err)
 	}
 	return s, nil
 }
 
 // dataAddr is where other nodes send containers' traffic; "": not known now.
-func (e *epoch) dataAddr(m *member) string {
+func (ms *membership) dataAddr(m *memberRecord) string {
 	switch a, err := netip.ParseAddr(m.DataPath); {
 	case m.DataPath != "" && err == nil:
 		return a.String()
 	case m.DataPath != "":
-		at, _ := ofInterface(m.DataPath) // "": it has none at the moment
+		at, _ := interfaceAddr(m.DataPath) // "": it has none at the moment
 		return at
 	}
-	a, err := netip.ParseAddr(hostOf(e.advertised(m)))
+	a, err := netip.ParseAddr(hostOf(ms.advertised(m)))
 	if err != nil {
 		return ""
 	}
@@ -51,23 +51,23 @@ func (e *epoch) dataAddr(m *member) string {
 // maxRanges is how many ranges a node tells: the widest ones.
 const maxRanges = 512
 
-// underlay fills in how containers' traffic reaches this machine, and which
+// fillUnderlay fills in how containers' traffic reaches this machine, and which
 // addresses it has for itself.
-func (e *epoch) underlay(n *stack.Node, m *member) {
+func (ms *membership) fillUnderlay(n *stack.Node, m *memberRecord) {
 	if m != nil {
-		n.DataAddr = e.dataAddr(m)
+		n.DataAddr = ms.dataAddr(m)
 	}
-	if a, err := netip.ParseAddr(n.DataAddr); err == nil && e.n.cfg.MTU != nil {
-		n.MTU = e.n.cfg.MTU(a)
+	if a, err := netip.ParseAddr(n.DataAddr); err == nil && ms.n.cfg.MTU != nil {
+		n.MTU = ms.n.cfg.MTU(a)
 	}
-	if e.n.cfg.Ranges != nil {
-		list, err := e.n.cfg.Ranges()
+	if ms.n.cfg.Ranges != nil {
+		list, err := ms.n.cfg.Ranges()
 		if err != nil {
-			e.log.Warn("addresses that this machine uses", "error", err)
+			ms.log.Warn("addresses that this machine uses", "error", err)
 		}
-		n.Ranges = distinct(list)
+		n.Ranges = widestRanges(list)
 	}
-	n.Addrs = e.ownAddrs()
+	n.Addrs = ms.ownAddrs()
 }
 
 // maxAddrs is how many addresses of its own a node tells.
@@ -75,13 +75,13 @@ const maxAddrs = 64
 
 // ownAddrs are the addresses of this machine, in order. What cannot be read is
 // missing, and looked at again with the next change.
-func (e *epoch) ownAddrs() []string {
-	if e.n.cfg.Addrs == nil {
+func (ms *membership) ownAddrs() []string {
+	if ms.n.cfg.Addrs == nil {
 		return nil
 	}
-	list, err := e.n.cfg.Addrs()
+	list, err := ms.n.cfg.Addrs()
 	if err != nil {
-		e.log.Warn("addresses of this machine", "error", err)
+		ms.log.Warn("addresses of this machine", "error", err)
 	}
 	slices.SortFunc(list, netip.Addr.Compare)
 	list = slices.Compact(list)
@@ -92,11 +92,11 @@ func (e *epoch) ownAddrs() []string {
 	return out
 }
 
-// groundwork is underlay for what this node says of itself, with its troubles.
-func (e *epoch) groundwork(n *stack.Node) {
-	e.underlay(n, e.memberNow())
-	if e.n.cfg.Problems != nil {
-		n.Problems = shown(e.n.cfg.Problems())
+// fillFacts is underlay for what this node says of itself, with its troubles.
+func (ms *membership) fillFacts(n *stack.Node) {
+	ms.fillUnderlay(n, ms.record())
+	if ms.n.cfg.Problems != nil {
+		n.Problems = sanitizeProblems(ms.n.cfg.Problems())
 	}
 }
 
@@ -106,8 +106,8 @@ const (
 	maxProblem  = 1000 // bytes
 )
 
-// shown makes lines of troubles, in an order of their own.
-func shown(list []string) []string {
+// sanitizeProblems makes lines of troubles, in an order of their own.
+func sanitizeProblems(list []string) []string {
 	var out []string
 	for _, s := range list {
 		s = strings.Map(func(r rune) rune {
@@ -126,9 +126,9 @@ func shown(list []string) []string {
 	return out[:min(len(out), maxProblems)]
 }
 
-// distinct leaves out ranges that are within others, and the narrowest where
+// widestRanges leaves out ranges that are within others, and the narrowest where
 // there are too many; the rest is in order.
-func distinct(list []netip.Prefix) []string {
+func widestRanges(list []netip.Prefix) []string {
 	list = slices.Clone(list)
 	slices.SortFunc(list, func(a, b netip.Prefix) int {
 		if a.Bits() != b.Bits() {
@@ -150,38 +150,38 @@ func distinct(list []netip.Prefix) []string {
 	return out
 }
 
-// factsPause is between two looks at what this machine says of its links when
+// factsPollInterval is between two looks at what this machine says of its links when
 // nothing said that they have changed.
-const factsPause = time.Minute
+const factsPollInterval = time.Minute
 
-// factsRest is between a change of the links and the look at them.
-const factsRest = 500 * time.Millisecond
+// factsDebounce is between a change of the links and the look at them.
+const factsDebounce = 500 * time.Millisecond
 
-// keepFacts tells the leader when this machine's links, routes or troubles are
+// reportFacts tells the leader when this machine's links, routes or troubles are
 // others than it was told.
-func (e *epoch) keepFacts(ctx context.Context) error {
+func (ms *membership) reportFacts(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-e.n.moved:
-			if !pause(ctx, factsRest) { // they come in bursts
+		case <-ms.n.linksChanged:
+			if !sleep(ctx, factsDebounce) { // they come in bursts
 				return ctx.Err()
 			}
-		case <-time.After(factsPause):
+		case <-time.After(factsPollInterval):
 		}
-		now := e.factsNow()
-		e.mu.Lock()
-		told := e.facts
-		e.mu.Unlock()
-		if !sameFacts(&told, &now) {
-			e.client.Refresh()
+		now := ms.currentFacts()
+		ms.mu.Lock()
+		reported := ms.facts
+		ms.mu.Unlock()
+		if !sameFacts(&reported, &now) {
+			ms.client.Refresh()
 		}
 	}
 }
 
-func (e *epoch) factsNow() (n stack.Node) {
-	e.groundwork(&n)
+func (ms *membership) currentFacts() (n stack.Node) {
+	ms.fillFacts(&n)
 	return n
 }
 
@@ -192,7 +192,7 @@ func sameFacts(a, b *stack.Node) bool {
 // Moved says that links, addresses, routes or the firewall of this machine have changed.
 func (n *Node) Moved() {
 	select {
-	case n.moved <- struct{}{}:
+	case n.linksChanged <- struct{}{}:
 	default:
 	}
 }

@@ -11,7 +11,7 @@ import (
 // TestWhoEntersIsNotForgotten while the managers are told which containers a
 // machine has: the list that has not got it comes first.
 func TestWhoEntersIsNotForgotten(t *testing.T) {
-	one, two := two(t)
+	one, two := managerAndWorker(t)
 	if _, err := one.node.CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -41,10 +41,10 @@ func TestWhoEntersIsNotForgotten(t *testing.T) {
 		t.Fatal(err)
 	}
 	two.until("the list to be told", func() bool {
-		e := two.node.now()
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		return e.telling == nil
+		ms := two.node.current()
+		ms.mu.Lock()
+		defer ms.mu.Unlock()
+		return ms.syncing == nil
 	})
 	again, err := two.node.EnterNetwork(t.Context(), stack.Endpoint{ID: "c1", Network: "front", Name: "first"})
 	if err != nil || again.IPv4 != got.IPv4 {
@@ -66,7 +66,7 @@ func (h *host) endpoint(of *host, id, network string) string {
 // TestWhoVanishedEntersAgain, with its address: the managers have gone back to
 // an older state. Who has left stays away.
 func TestWhoVanishedEntersAgain(t *testing.T) {
-	one, two := two(t)
+	one, two := managerAndWorker(t)
 	if _, err := one.node.CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true}); err != nil {
 		t.Fatal(err)
 	}

@@ -120,8 +120,8 @@ func (h *host) until(what string, ok func() bool) {
 	}
 }
 
-// two is a cluster of a manager and a worker.
-func two(t *testing.T) (manager, worker *host) {
+// managerAndWorker is a cluster of a manager and a worker.
+func managerAndWorker(t *testing.T) (manager, worker *host) {
 	manager, worker = joined(t, func(s cluster.Swarm) string { return s.WorkerToken })
 	for _, h := range []*host{manager, worker} {
 		h.until("both nodes", func() bool { v, member := h.node.View(); return member && len(v.Nodes) == 2 })
@@ -161,7 +161,7 @@ func ids(d *stack.Directory) string {
 // they are in, a node speaks for itself only, and what has gone while it was
 // away is forgotten when it is back.
 func TestContainersEnterNetworksFromAnyNode(t *testing.T) {
-	one, two := two(t)
+	one, two := managerAndWorker(t)
 	if _, err := one.node.CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -215,7 +215,7 @@ func TestContainersEnterNetworksFromAnyNode(t *testing.T) {
 // TestDirectoriesAreThereWithoutManagers: a machine that starts while no manager
 // answers knows what it knew, and says so when a container asks for more.
 func TestDirectoriesAreThereWithoutManagers(t *testing.T) {
-	one, two := two(t)
+	one, two := managerAndWorker(t)
 	if _, err := one.node.CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -260,11 +260,11 @@ func TestAManagerThatIsBehindKnowsItsNetworks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	told := func() bool {
+	advertised := func() bool {
 		v, member := two.node.View()
 		return member && slices.ContainsFunc(v.Networks, func(n stack.Network) bool { return n.ID == front.ID })
 	}
-	two.until("the network", told)
+	two.until("the network", advertised)
 	one.stop()
 	two.stop()
 	two.start()
@@ -279,7 +279,7 @@ func TestAManagerThatIsBehindKnowsItsNetworks(t *testing.T) {
 // TestNodesTellOfTheirLinks at the start and when they are others, and of the
 // ports of their processes when a manager asks.
 func TestNodesTellOfTheirLinks(t *testing.T) {
-	one, two := two(t)
+	one, two := managerAndWorker(t)
 	of := func(h *host) (n cluster.NodeStatus) {
 		n, err := one.node.Node(t.Context(), h.node.Self())
 		if err != nil {
@@ -302,14 +302,14 @@ func TestNodesTellOfTheirLinks(t *testing.T) {
 		n, _ := v.Node(two.node.Self())
 		return n.MTU == 9000
 	})
-	ask := nodePorts{one.node.now()}
+	ask := nodePorts{one.node.current()}
 	for _, h := range []*host{one, two} {
 		got, err := ask.PortsTaken(t.Context(), h.node.Self(), []stack.Port{{HostPort: 80}, {HostPort: 81}})
 		if err != nil || !slices.Equal(got, []string{"2 ports of " + h.addr}) {
 			t.Errorf("%s: %q, %v", h.addr, got, err)
 		}
 	}
-	if got, err := (nodePorts{two.node.now()}).PortsTaken(t.Context(), one.node.Self(), nil); !errors.Is(err, runtime.ErrForbidden) {
+	if got, err := (nodePorts{two.node.current()}).PortsTaken(t.Context(), one.node.Self(), nil); !errors.Is(err, runtime.ErrForbidden) {
 		t.Errorf("a worker asks: %q, %v", got, err)
 	}
 }
@@ -333,13 +333,13 @@ func TestDataPathAddress(t *testing.T) {
 // TestRangesAreFew: those within others are left out, and the narrowest of too many.
 func TestRangesAreFew(t *testing.T) {
 	list := []netip.Prefix{netip.MustParsePrefix("10.1.2.3/32"), netip.MustParsePrefix("10.1.0.0/16"), netip.MustParsePrefix("fd00::/64"), netip.MustParsePrefix("10.1.0.0/16")}
-	if got := distinct(list); !slices.Equal(got, []string{"10.1.0.0/16", "fd00::/64"}) {
+	if got := widestRanges(list); !slices.Equal(got, []string{"10.1.0.0/16", "fd00::/64"}) {
 		t.Errorf("got %v", got)
 	}
 	for i := range 5000 {
 		list = append(list, netip.PrefixFrom(netip.AddrFrom4([4]byte{11, byte(i >> 8), byte(i), 1}), 32))
 	}
-	if got := distinct(list); len(got) != maxRanges || !slices.Contains(got, "10.1.0.0/16") {
+	if got := widestRanges(list); len(got) != maxRanges || !slices.Contains(got, "10.1.0.0/16") {
 		t.Errorf("%d ranges", len(got))
 	}
 }
