@@ -12,14 +12,14 @@ import (
 	"github.com/dhow-project/dhow/runtime"
 )
 
-// DefaultPort is where nodes listen for each other, as the field's tools do.
+// DefaultPort is the cluster port, the same as Docker Swarm's.
 const DefaultPort = 2377
 
 // DefaultGossipPort is where nodes gossip.
 const DefaultGossipPort = 7946
 
-// withDefaultPort makes host:port of an address or the name of an interface, each with
-// or without a port. The name stays: its address may be another one tomorrow.
+// withDefaultPort turns an address or interface name, with or without a port, into
+// host:port. It does not resolve an interface name, whose address may change.
 func withDefaultPort(s string, port int) (string, error) {
 	host, p := s, strconv.Itoa(port)
 	if h, given, err := net.SplitHostPort(s); err == nil {
@@ -35,7 +35,7 @@ func withDefaultPort(s string, port int) (string, error) {
 	return net.JoinHostPort(host, p), nil
 }
 
-// resolve replaces the name of an interface by its address now.
+// resolve replaces an interface name in host:port with its current address.
 func resolve(hostPort string) (string, error) {
 	host, p, err := net.SplitHostPort(hostPort)
 	if err != nil {
@@ -51,7 +51,7 @@ func resolve(hostPort string) (string, error) {
 	return net.JoinHostPort(found, p), nil
 }
 
-// listenAddr completes what a person gave: "" is all addresses.
+// listenAddr normalises the user's listen address. "" means all addresses.
 func listenAddr(s string) (string, error) {
 	if s == "" {
 		s = "0.0.0.0"
@@ -74,7 +74,7 @@ func interfaceAddr(name string) (string, error) {
 	return "", fmt.Errorf("interface %s has no address that another machine could reach: %w", name, runtime.ErrInvalid)
 }
 
-// routableAddrs are the addresses that another machine can reach, IPv4 first.
+// routableAddrs returns the addresses that another machine can reach, IPv4 first.
 func routableAddrs(addrs []net.Addr) []netip.Addr {
 	var v4, v6 []netip.Addr
 	for _, a := range addrs {
@@ -91,8 +91,8 @@ func routableAddrs(addrs []net.Addr) []netip.Addr {
 	return append(v4, v6...)
 }
 
-// onlyAddr is the address of a machine that has one interface to the world.
-// With several, a person has to say which. Ours (bridges of container networks) do not count.
+// onlyAddr returns the address of the host's only external interface. If there are
+// several, the user must choose. Interfaces that ours accepts are skipped.
 func onlyAddr(ours func(name string) bool) (string, error) {
 	list, err := net.Interfaces()
 	if err != nil {
@@ -121,7 +121,7 @@ func onlyAddr(ours func(name string) bool) (string, error) {
 	return "", fmt.Errorf("this machine has several addresses, %s: say which the others shall use with --advertise-addr: %w", strings.Join(found, ", "), runtime.ErrInvalid)
 }
 
-// sourceAddr is this machine's address on the way to another one; nothing is sent.
+// sourceAddr returns the local address of the route to addr. It sends no packet.
 func sourceAddr(ctx context.Context, addr string) (string, error) {
 	c, err := new(net.Dialer).DialContext(ctx, "udp", addr)
 	if err != nil {
@@ -132,7 +132,7 @@ func sourceAddr(ctx context.Context, addr string) (string, error) {
 	return host, err
 }
 
-// isWildcard reports whether host:port is all addresses of this machine.
+// isWildcard reports whether the host in host:port is the unspecified address.
 func isWildcard(hostPort string) bool {
 	host, _, err := net.SplitHostPort(hostPort)
 	ip := net.ParseIP(host)
@@ -146,7 +146,7 @@ func isIPv6(hostPort string) bool {
 	return err == nil && err2 == nil && ip.Is6() && !ip.Is4In6()
 }
 
-// withPort is the host of one address with the port of another.
+// withPort combines the host of one address with the port of another.
 func withPort(hostOf, portOf string) string {
 	host, _, err := net.SplitHostPort(hostOf)
 	_, p, err2 := net.SplitHostPort(portOf)

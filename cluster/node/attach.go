@@ -15,26 +15,26 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// What nodes ask of the manager that leads for their containers without a task.
+// The leader's routes for attaching standalone containers (those without a task) to
+// overlay networks.
 const (
 	attachPath = "/cluster/v1/networks/enter"
 	detachPath = "/cluster/v1/networks/leave"
 	retainPath = "/cluster/v1/networks/keep"
 )
 
-// attachment is a container's in a network.
+// attachment identifies a container in a network.
 type attachment struct {
 	ID      string `json:"id"`
 	Network string `json:"network"`
 }
 
-// retainRequest are all containers without a task that a node has in networks.
+// retainRequest lists all of a node's attached standalone containers.
 type retainRequest struct {
 	IDs []string `json:"ids"`
 }
 
-// attachTimeout bounds how long a command on a container waits for somebody to
-// lead; an election is over long before.
+// attachTimeout bounds a container command's wait for a leader. An election takes far less.
 const attachTimeout = 30 * time.Second
 
 func (ms *membership) attach(ctx context.Context, ep stack.Endpoint) (stack.Endpoint, error) {
@@ -51,7 +51,7 @@ func (ms *membership) attach(ctx context.Context, ep stack.Endpoint) (stack.Endp
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	switch _, here := ms.attached[at]; {
-	case !here: // it has left meanwhile
+	case !here: // detached in the meantime
 	case err == nil:
 		ms.attached[at] = &out
 	case before != nil:
@@ -62,10 +62,9 @@ func (ms *membership) attach(ctx context.Context, ep stack.Endpoint) (stack.Endp
 	return out, err
 }
 
-// beginAttach notes that a container is about to enter a network, and returns what it
-// has there already. While the managers are told of all containers it waits: the
-// word that has not got it must not come after the one that it enters, or it
-// would be taken out again and its address given to another.
+// beginAttach marks an attachment as in flight and returns its previous endpoint. It
+// waits for a running sync. Otherwise a list without this container could arrive
+// after the attach request, and the leader would free the container's address.
 func (ms *membership) beginAttach(ctx context.Context, at attachment) (before *stack.Endpoint, err error) {
 	for {
 		ms.mu.Lock()
@@ -94,7 +93,7 @@ func (ms *membership) requestAttach(ctx context.Context, ep stack.Endpoint) (out
 	return out, err
 }
 
-// detach is remembered when nobody could be told.
+// detach removes an attachment. If the leader is unreachable, the next sync retries.
 func (ms *membership) detach(ctx context.Context, id, network string) error {
 	at := attachment{id, network}
 	ms.mu.Lock()
@@ -122,9 +121,8 @@ func (ms *membership) requestRetain(ctx context.Context, ids []string) error {
 	})
 }
 
-// onLeader has the manager that leads do something: this process's own, or
-// another node's. It is asked again when the leader changes, until ctx ends:
-// what is done may be done twice.
+// onLeader runs an operation on the leader, which may be the local manager. It
+// retries across leader changes until ctx ends, so the operation must be idempotent.
 func (ms *membership) onLeader(ctx context.Context, path string, req, a any, here func(context.Context, *cluster.Manager) error) error {
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
@@ -147,14 +145,14 @@ func (ms *membership) onLeader(ctx context.Context, path string, req, a any, her
 	}
 }
 
-// isLeaderVerdict reports whether an error is what the leader said, and would say again.
+// isLeaderVerdict reports whether err came from the leader and a retry would repeat it.
 func isLeaderVerdict(err error) bool {
 	var d *statusError
 	return errors.As(err, &d) && d.code != http.StatusServiceUnavailable
 }
 
-// handleAttachments answer what other nodes ask for their containers. Each node
-// speaks for its own only.
+// handleAttachments registers the attachment routes. A node can change only its own
+// containers.
 func (ms *membership) handleAttachments(mux *http.ServeMux) {
 	mux.HandleFunc("POST "+attachPath, func(w http.ResponseWriter, r *http.Request) {
 		serveAsLeader(ms, w, r, func(ctx context.Context, m *cluster.Manager, ep stack.Endpoint) (stack.Endpoint, error) {
@@ -186,16 +184,16 @@ func (ms *membership) handleAttachments(mux *http.ServeMux) {
 	})
 }
 
-// Bounds of what a node may say of a container: all nodes of the network keep it.
+// Limits on an endpoint, which every node of its network has to store.
 const (
-	maxNameLen  = 255 // bytes, as of any name in DNS
+	maxNameLen  = 255 // bytes, the limit of a DNS name
 	maxNames    = 64
 	maxRetained = 10_000
 )
 
 func validName(s string) bool { return s != "" && len(s) <= maxNameLen }
 
-// checkEndpoint refuses what no node would say of a container.
+// checkEndpoint rejects a malformed or oversized endpoint.
 func checkEndpoint(e stack.Endpoint) error {
 	bad := func(what string) error {
 		return fmt.Errorf("container %.64q in network %.64q: %s: %w", e.ID, e.Network, what, runtime.ErrInvalid)
@@ -219,7 +217,7 @@ func checkEndpoint(e stack.Endpoint) error {
 	return nil
 }
 
-// validAddr reports whether s is an address of a family, or nothing.
+// validAddr reports whether s is empty or an address of the family.
 func validAddr(s string, family func(netip.Addr) bool) bool {
 	if s == "" {
 		return true

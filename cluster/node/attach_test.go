@@ -38,7 +38,7 @@ type host struct {
 
 	mu     sync.Mutex
 	plain  []string // guarded by mu
-	listed func()   // guarded by mu: before plain is told; nil: nothing
+	listed func()   // guarded by mu: called before plain is returned; may be nil
 	mtu    int      // guarded by mu
 }
 
@@ -103,7 +103,7 @@ func (h *host) listen() string {
 	return net.JoinHostPort(h.addr, "2377")
 }
 
-// until waits for something that changes of the cluster bring.
+// until waits for ok, checking at each change of the cluster.
 func (h *host) until(what string, ok func() bool) {
 	h.t.Helper()
 	limit := time.After(time.Minute)
@@ -276,9 +276,8 @@ func TestAManagerThatIsBehindKnowsItsNetworks(t *testing.T) {
 	}
 }
 
-// TestNodesTellOfTheirLinks at the start and when they are others, and of the
-// ports of their processes when a manager asks.
-func TestNodesTellOfTheirLinks(t *testing.T) {
+// Nodes report their links at start and on change, and their used ports on request.
+func TestNodesReportTheirLinks(t *testing.T) {
 	one, two := managerAndWorker(t)
 	of := func(h *host) (n cluster.NodeStatus) {
 		n, err := one.node.Node(t.Context(), h.node.Self())

@@ -12,25 +12,25 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// attachmentSyncer sees to it that the managers know of the same containers without a task
-// in networks as this machine. It tells the leader of each session which there
-// are: those that it knows of besides have gone while it was not reached. And it
-// lets those enter again that have vanished from a directory, as when an older
-// state was restored: their addresses would be given to others.
+// attachmentSyncer keeps the managers' list of this node's standalone containers
+// correct. It sends the full list once per session, so that the leader drops the
+// containers that disappeared while it was unreachable. It also reattaches
+// containers that are missing from a directory, for example after a snapshot
+// restore, before their addresses are allocated again.
 type attachmentSyncer struct {
 	ms            *membership
-	syncedSession uint64        // the last session whose leader knows them
-	missingSince  time.Time     // some have been missed since; zero: none are
-	backoff       time.Duration // between two tries to let them in
+	syncedSession uint64        // the last session that received the list
+	missingSince  time.Time     // zero while no attachment is missing
+	backoff       time.Duration // delay before the next reattach
 }
 
 const (
-	minReattachDelay = time.Second // longer than a directory is behind
-	maxReattachDelay = time.Minute // that rest grows to
-	resyncInterval   = time.Minute // between two looks when nothing changes: what comes and goes at once changes nothing
+	minReattachDelay = time.Second // longer than a directory normally lags
+	maxReattachDelay = time.Minute
+	resyncInterval   = time.Minute // catches changes that cancel out and so wake nobody
 )
 
-// syncAttachments is the keeper's loop.
+// syncAttachments runs an attachmentSyncer until ctx ends.
 func (ms *membership) syncAttachments(ctx context.Context) error {
 	if ms.n.cfg.Plain == nil {
 		return nil
@@ -50,7 +50,7 @@ func (ms *membership) syncAttachments(ctx context.Context) error {
 	}
 }
 
-// sync does what there is to do, and returns when to look again at the latest.
+// sync makes one pass and returns the longest time to wait before the next.
 func (s *attachmentSyncer) sync(ctx context.Context) time.Duration {
 	session := s.ms.client.Sessions()
 	if session != s.syncedSession {
@@ -81,7 +81,7 @@ func (s *attachmentSyncer) sync(ctx context.Context) time.Duration {
 	return s.backoff
 }
 
-// blockAttach lets nobody enter until the function returned is called.
+// blockAttach makes new attachments wait until done is called.
 func (ms *membership) blockAttach() (done func()) {
 	finished := make(chan struct{})
 	ms.mu.Lock()
@@ -95,12 +95,12 @@ func (ms *membership) blockAttach() (done func()) {
 	}
 }
 
-// reportAttachments tells the leader of all containers without a task.
+// reportAttachments sends the leader the full list of standalone containers.
 func (ms *membership) reportAttachments(ctx context.Context) error {
 	defer ms.blockAttach()()
 	ids := map[string]bool{}
 	var left []attachment
-	ms.mu.Lock() // before the list is asked for: what left one of them is on its way into the other
+	ms.mu.Lock() // read this before calling Plain, so that no container is missed by both
 	for at := range ms.attached {
 		ids[at.ID] = true
 	}
@@ -119,13 +119,12 @@ func (ms *membership) reportAttachments(ctx context.Context) error {
 	return ms.requestRetain(ctx, slices.Sorted(maps.Keys(ids)))
 }
 
-// missingAttachments are the containers that have entered networks whose directories do not
-// have them.
+// missingAttachments returns the attachments that their network's directory lacks.
 func (ms *membership) missingAttachments() (out []attachment) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	for at, ep := range ms.attached {
-		if ep == nil { // it is on its way
+		if ep == nil { // request in flight
 			continue
 		}
 		d := ms.client.Directory(ep.Network)
@@ -139,10 +138,10 @@ func (ms *membership) missingAttachments() (out []attachment) {
 	return out
 }
 
-// reattachTimeout bounds how long others wait to enter while some do so again.
+// reattachTimeout bounds how long reattach blocks new attachments.
 const reattachTimeout = 10 * time.Second
 
-// reattach lets containers enter again, with the addresses that they have.
+// reattach registers containers again, with their current addresses.
 func (ms *membership) reattach(ctx context.Context, list []attachment) {
 	defer ms.blockAttach()()
 	ctx, cancel := context.WithTimeout(ctx, reattachTimeout)
@@ -152,13 +151,13 @@ func (ms *membership) reattach(ctx context.Context, list []attachment) {
 		ep := ms.attached[at]
 		ms.mu.Unlock()
 		if ep == nil {
-			continue // it has left, or it is on its way
+			continue // detached, or a request is in flight
 		}
 		_, err := ms.requestAttach(ctx, *ep)
 		ms.mu.Lock()
 		_, still := ms.attached[at]
 		ms.mu.Unlock()
-		if !still { // the word that it leaves may have come first
+		if !still { // a concurrent detach may have reached the leader first
 			err = errors.Join(err, ms.detach(ctx, at.ID, at.Network))
 		}
 		log := ms.log.With("container", ep.ID, "network", ep.Network, "ipv4", ep.IPv4, "ipv6", ep.IPv6)

@@ -8,9 +8,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// TestWhoEntersIsNotForgotten while the managers are told which containers a
-// machine has: the list that has not got it comes first.
-func TestWhoEntersIsNotForgotten(t *testing.T) {
+// An attach during a sync must reach the leader after the list that lacks it.
+func TestAttachDuringSyncIsKept(t *testing.T) {
 	one, two := managerAndWorker(t)
 	if _, err := one.node.CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true}); err != nil {
 		t.Fatal(err)
@@ -53,7 +52,7 @@ func TestWhoEntersIsNotForgotten(t *testing.T) {
 	one.until("the container", func() bool { return one.endpoint(two, "c1", "front") == got.IPv4 })
 }
 
-// endpoint is the address that the managers have of another machine's container; "": none.
+// endpoint returns the address that the managers store for a container, or "".
 func (h *host) endpoint(of *host, id, network string) string {
 	for _, e := range h.node.Manager().Directory(network, nil).Endpoints {
 		if e.ID == id && e.Node == of.node.Self() {
@@ -63,9 +62,9 @@ func (h *host) endpoint(of *host, id, network string) string {
 	return ""
 }
 
-// TestWhoVanishedEntersAgain, with its address: the managers have gone back to
-// an older state. Who has left stays away.
-func TestWhoVanishedEntersAgain(t *testing.T) {
+// After the managers return to an older state, a container is reattached with its
+// address. A detached container stays detached.
+func TestMissingAttachmentIsRestored(t *testing.T) {
 	one, two := managerAndWorker(t)
 	if _, err := one.node.CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true}); err != nil {
 		t.Fatal(err)

@@ -8,8 +8,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// A manager that has just joined and has no state yet takes it from those that
-// its papers name, not from whoever has had a manager's certificate once.
+// A new manager accepts its first state only from the managers named at admission,
+// not from any holder of a manager certificate.
 func TestAnEmptyManagerTakesItsStateFromKnownOnes(t *testing.T) {
 	ms := &membership{cluster: "c", node: "new", member: &memberRecord{Role: stack.RoleManager, Managers: []managerAddr{{ID: "m1"}, {ID: "m2"}}}}
 	for _, c := range []struct {

@@ -12,8 +12,8 @@ import (
 	"github.com/dhow-project/dhow/runtime"
 )
 
-// newRecord says where this machine listens and where others reach it; remote is
-// a node that it is to reach, "" if there is none yet. Both can be used now.
+// newRecord chooses the listen and advertise addresses and checks that the ports are
+// free. remote is the address of a node to join, or "".
 func (n *Node) newRecord(ctx context.Context, listen, advertise, remote string) (*memberRecord, error) {
 	m := &memberRecord{}
 	var err error
@@ -34,7 +34,7 @@ func (n *Node) newRecord(ctx context.Context, listen, advertise, remote string) 
 	switch {
 	case isWildcard(advertised):
 		return nil, fmt.Errorf("advertised address %q: others cannot reach that: %w", m.Advertise, runtime.ErrInvalid)
-	case isWildcard(bind) && isIPv6(advertised) && !isIPv6(bind): // IPv4's all addresses are not all of them
+	case isWildcard(bind) && isIPv6(advertised) && !isIPv6(bind): // 0.0.0.0 does not cover IPv6
 		m.Listen = withPort("[::]:0", m.Listen)
 		bind = m.Listen
 	}
@@ -43,7 +43,7 @@ func (n *Node) newRecord(ctx context.Context, listen, advertise, remote string) 
 	return m, errors.Join(probeTCP(ctx, bind), probeTCPAndUDP(ctx, m.Gossip))
 }
 
-// advertiseAddr is the address that others are told.
+// advertiseAddr chooses the address that other nodes will dial.
 func (n *Node) advertiseAddr(ctx context.Context, listen, bind, advertise, remote string) (string, error) {
 	_, p, err := net.SplitHostPort(bind)
 	if err != nil {
@@ -67,8 +67,8 @@ func (n *Node) advertiseAddr(ctx context.Context, listen, bind, advertise, remot
 	return net.JoinHostPort(host, p), err
 }
 
-// probeTCP reports why a TCP address cannot be listened on: better now than when
-// half of a change has been made.
+// probeTCP checks that addr can be bound, so that Init and Join fail before they
+// change anything.
 func probeTCP(ctx context.Context, addr string) error {
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	if err != nil {
@@ -77,7 +77,7 @@ func probeTCP(ctx context.Context, addr string) error {
 	return l.Close()
 }
 
-// probeTCPAndUDP is free for an address of gossip, which is also of UDP.
+// probeTCPAndUDP checks a gossip address, which needs both protocols.
 func probeTCPAndUDP(ctx context.Context, addr string) error {
 	if err := probeTCP(ctx, addr); err != nil {
 		return err
@@ -96,12 +96,12 @@ func bindError(addr string, err error) error {
 	return fmt.Errorf("listen for other nodes on %s: %w: %w", addr, runtime.ErrInvalid, err)
 }
 
-// gossipAdvertiseAddr is where others reach a member's gossip: at told, its address.
+// gossipAdvertiseAddr combines the advertised host with the gossip port.
 func (m *memberRecord) gossipAdvertiseAddr(advertised string) string {
 	return withPort(advertised, m.Gossip)
 }
 
-// gossipBindAddr is where a member's gossip listens now.
+// gossipBindAddr returns the address that gossip should bind now.
 func (m *memberRecord) gossipBindAddr() string {
 	if bind, err := resolve(m.Listen); err == nil {
 		return withPort(bind, m.Gossip)
@@ -109,6 +109,6 @@ func (m *memberRecord) gossipBindAddr() string {
 	return m.Gossip
 }
 
-// retryInterval is how long to wait before an address that could not be listened on
-// is tried again: one that is not there yet, as when a network comes up late.
+// retryInterval is the delay after a failed bind or request. An address may be
+// missing at first because its network comes up late.
 const retryInterval = 2 * time.Second

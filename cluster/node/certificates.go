@@ -13,14 +13,14 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// minRenewInterval is the least time between two renewals.
+// minRenewInterval is the minimum time between two renewals.
 const minRenewInterval = 2 * time.Second
 
-// clockPollInterval is how late a renewal may be when the clock was set.
+// clockPollInterval bounds how late a renewal is after the wall clock has jumped.
 const clockPollInterval = time.Minute
 
-// renewCertificates renews the certificate in time, and at once when the cluster's
-// roots are others.
+// renewCertificates renews the node certificate before it expires, and immediately
+// when the cluster's root certificates change.
 func (ms *membership) renewCertificates(ctx context.Context) error {
 	for {
 		seen, installed := ms.client.Changed(), ms.n.id.Changed()
@@ -28,7 +28,7 @@ func (ms *membership) renewCertificates(ctx context.Context) error {
 		if v := ms.client.View(); v.Roots != "" && v.Roots != cluster.RootsDigest(ms.n.id.Roots()) {
 			at = time.Now()
 		}
-		// Looked at again and again: a clock may be set while this waits.
+		// Wake up regularly, because the wall clock may jump during the wait.
 		timer := time.NewTimer(min(time.Until(at), clockPollInterval))
 		select {
 		case <-ctx.Done():
@@ -52,7 +52,7 @@ func (ms *membership) renewCertificates(ctx context.Context) error {
 	}
 }
 
-// renew gets new papers from the leader and puts them to use.
+// renew requests a new certificate from the leader and installs it.
 func (ms *membership) renew(ctx context.Context) (cluster.Papers, error) {
 	csr, err := ms.n.id.NewCSR()
 	if err != nil {
@@ -77,8 +77,8 @@ func (ms *membership) renew(ctx context.Context) (cluster.Papers, error) {
 	return p, nil
 }
 
-// followView keeps up with what the cluster tells its nodes: this node's role,
-// where the managers are, the keys of the gossip, and who is no node any more.
+// followView applies each new cluster view: this node's role, the managers'
+// addresses, the gossip keys and the removal of nodes.
 func (ms *membership) followView(ctx context.Context) error {
 	known := map[string]stack.Role{}
 	for {
@@ -97,10 +97,10 @@ func (ms *membership) followView(ctx context.Context) error {
 		for _, n := range v.Nodes {
 			if known[n.ID] == stack.RoleManager && n.Role != stack.RoleManager {
 				if ms.isVoter(n.ID) {
-					again = true // until its vote is taken it may be needed for a majority
+					again = true // still a voter, so the quorum may need it
 					continue
 				}
-				ms.port.Drop(n.ID, port.ProtoRaft) // requests that it answers go on
+				ms.port.Drop(n.ID, port.ProtoRaft) // other protocols stay connected
 			}
 			known[n.ID] = n.Role
 		}
@@ -131,7 +131,7 @@ func (ms *membership) followView(ctx context.Context) error {
 	}
 }
 
-// ensureRole makes this node what the cluster says that it is.
+// ensureRole promotes or demotes this node to match role.
 func (ms *membership) ensureRole(ctx context.Context, role stack.Role) error {
 	m := ms.currentManager()
 	switch {
@@ -143,8 +143,8 @@ func (ms *membership) ensureRole(ctx context.Context, role stack.Role) error {
 	return nil
 }
 
-// promote makes this node a manager: with a manager's certificate and keys it
-// opens an empty state, which the leader fills.
+// promote makes this node a manager. It gets a manager's certificate and keys, then
+// opens an empty state for the leader to fill.
 func (ms *membership) promote(ctx context.Context) error {
 	p, err := ms.renew(ctx)
 	if err != nil {
@@ -156,7 +156,7 @@ func (ms *membership) promote(ctx context.Context) error {
 	if err := ms.n.ring.Import(p.Seal); err != nil {
 		return err
 	}
-	if err := ms.removeState(); err != nil { // of an earlier time as a manager
+	if err := ms.removeState(); err != nil { // the node may have been a manager before
 		return err
 	}
 	if err := ms.setRole(stack.RoleManager); err != nil {
@@ -170,8 +170,8 @@ func (ms *membership) promote(ctx context.Context) error {
 	return nil
 }
 
-// demote ends this node's part as a manager. The leader gives it a worker's
-// papers only after it has taken its vote.
+// demote makes this node a worker. The leader issues the worker certificate only
+// after it has removed the node from the Raft voters.
 func (ms *membership) demote(ctx context.Context) error {
 	p, err := ms.renew(ctx)
 	if err != nil {
@@ -192,7 +192,7 @@ func (ms *membership) setRole(role stack.Role) error {
 	return ms.updateRecord(func(m *memberRecord) { m.Role = role })
 }
 
-// updateRecord changes member.json, when that makes a difference.
+// updateRecord applies change and rewrites member.json if the record differs.
 func (ms *membership) updateRecord(change func(*memberRecord)) error {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()

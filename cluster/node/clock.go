@@ -7,28 +7,28 @@ import (
 	"github.com/dhow-project/dhow/runtime/shim/lease"
 )
 
-// clock turns moments of this process's monotonic clock into those of the time
-// since boot. The two run alike, but the first stands while the machine sleeps.
+// clock converts the process's monotonic time to time since boot. Both advance at
+// the same rate, but monotonic time stops while the machine is suspended.
 type clock struct {
-	boot func() int64 // of CLOCK_BOOTTIME, ns
+	boot func() int64 // CLOCK_BOOTTIME in ns
 	mono func() time.Time
 
 	mu          sync.Mutex
-	base        time.Time    // guarded by mu: moment of the first look
-	suspensions []suspension // guarded by mu: never empty after the first look
-	origin      int64        // guarded by mu: base in the time since boot
+	base        time.Time    // guarded by mu: the first monotonic reading
+	suspensions []suspension // guarded by mu: never empty
+	origin      int64        // guarded by mu: base as time since boot
 }
 
-// suspension is a sleep of the machine that was noticed.
+// suspension records a detected suspend of the machine.
 type suspension struct {
 	noticed time.Time
-	slept   time.Duration // in all, at least
+	slept   time.Duration // lower bound of the total time suspended
 }
 
-// clockJitter is what two readings of the clocks may differ by without a sleep.
+// clockJitter is the largest difference between the clocks that is not a suspend.
 const clockJitter = 10 * time.Millisecond
 
-var bootClock = newClock(lease.Now, time.Now) // from the beginning of the process
+var bootClock = newClock(lease.Now, time.Now) // created at start, so that it sees every suspend
 
 func newClock(boot func() int64, mono func() time.Time) *clock {
 	c := &clock{boot: boot, mono: mono}
@@ -37,8 +37,8 @@ func newClock(boot func() int64, mono func() time.Time) *clock {
 	return c
 }
 
-// at is end in the time since boot, or before it, never after it: for a duration
-// that began at from, during which the machine may have slept.
+// at converts end to time since boot, for an interval that started at from and may
+// include a suspend. The result may be early but is never late.
 func (c *clock) at(from, end time.Time) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -52,8 +52,8 @@ func (c *clock) at(from, end time.Time) int64 {
 	return c.origin + int64(end.Sub(c.base)+slept)
 }
 
-// detectSuspendLocked notices sleeps. The time since boot is read first: when this
-// process stands still in between, too short a sleep is seen, not too long a one.
+// detectSuspendLocked records a new suspend. It reads the boot clock first, so that
+// a stall between the two readings underestimates the suspend.
 func (c *clock) detectSuspendLocked() {
 	boot, now := c.boot(), c.mono()
 	slept := time.Duration(boot-c.origin) - now.Sub(c.base)

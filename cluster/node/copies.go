@@ -18,26 +18,24 @@ import (
 	"github.com/dhow-project/dhow/runtime"
 )
 
-// An image that no registry has is lost with the only machine that has it. The
-// manager that leads sees in what the nodes tell it which images of stacks are on
-// one alone, and has another one take them. It keeps no list: whoever leads next
-// sees the same.
+// An image that is in no registry is lost if the only node that has it fails. The
+// leader finds such images in the node inventories and asks a second node to fetch
+// them. It stores nothing, because the next leader sees the same inventories.
 
-// rarePrefix marks images that no registry has, as far as their node knows, in
-// what it tells of its images.
+// rarePrefix marks the inventory entries of images that may be in no registry.
 const rarePrefix = "rare "
 
-// Rare is how a node tells that it has an image which may be in no registry.
+// Rare returns the inventory entry for an image that may be in no registry.
 func Rare(digest string) string { return rarePrefix + digest }
 
 const (
-	copyRetryDelay    = 15 * time.Second // until a copy that failed is tried again
-	copyScanInterval  = 5 * time.Second  // at least between two looks
-	copyIdleFactor    = 20               // how much longer than a look a pause is: clusters can be large
+	copyRetryDelay    = 15 * time.Second // after a failed copy
+	copyScanInterval  = 5 * time.Second  // minimum time between scans
+	copyIdleFactor    = 20               // idle time per unit of scan time, for large clusters
 	fetchPollInterval = 200 * time.Millisecond
 )
 
-// replicateImages has each image that no registry has on two nodes, while m leads.
+// replicateImages keeps each image that is in no registry on two nodes while m leads.
 func (ms *membership) replicateImages(ctx context.Context, m *cluster.Manager) error {
 	for {
 		changed, stored := ms.inventory.Changed(), m.Changed()
@@ -67,11 +65,11 @@ func (ms *membership) replicateImages(ctx context.Context, m *cluster.Manager) e
 	}
 }
 
-// copyCallTimeout is how long a question for the copies of a stack's images takes at most.
+// copyCallTimeout bounds one call of CopyImages.
 const copyCallTimeout = 5 * time.Second
 
-// CopyImages has each image of a stack that no registry has on two nodes. It takes
-// a few seconds at most, and goes on when it is called again; done is false until then.
+// CopyImages copies a stack's images that are in no registry to a second node. It
+// returns within a few seconds. Call it again until done is true.
 func (n *Node) CopyImages(ctx context.Context, stackName string) (done bool, err error) {
 	return with(n, func(m *cluster.Manager) (bool, error) {
 		if !m.Leading() {
@@ -88,7 +86,7 @@ func (n *Node) CopyImages(ctx context.Context, stackName string) (done bool, err
 	})
 }
 
-// copyUnreplicated has other nodes take those of the images that are on one alone.
+// copyUnreplicated copies each listed image that only one live node has.
 func (ms *membership) copyUnreplicated(ctx context.Context, m *cluster.Manager, list []cluster.StackImage) error {
 	up := ms.liveNodes()
 	soleHolders := ms.inventory.soleHolders(up)
@@ -110,8 +108,8 @@ func (ms *membership) copyUnreplicated(ctx context.Context, m *cluster.Manager, 
 	return errors.Join(errs...)
 }
 
-// isReplicated reports whether a second node has an image: one that has just begun to run
-// it may not have told yet.
+// isReplicated reports whether two live nodes have an image. Running tasks count as
+// well, because a node's inventory may lag behind them.
 func (ms *membership) isReplicated(m *cluster.Manager, i cluster.StackImage, up map[string]bool) bool {
 	nodes := m.RunningOn(i)
 	for _, k := range i.Keys() {
@@ -122,7 +120,7 @@ func (ms *membership) isReplicated(m *cluster.Manager, i cluster.StackImage, up 
 	return len(nodes) > 1
 }
 
-// liveNodes are the nodes that are, this one among them.
+// liveNodes returns the nodes that are up, including this one.
 func (ms *membership) liveNodes() map[string]bool {
 	up := map[string]bool{ms.node: true}
 	for _, p := range ms.peers() {
@@ -133,7 +131,7 @@ func (ms *membership) liveNodes() map[string]bool {
 	return up
 }
 
-// copyOne has the first other node take an image that can.
+// copyOne tries the other nodes in turn until one has fetched the image.
 func (ms *membership) copyOne(ctx context.Context, i cluster.StackImage, holder string) error {
 	var errs []error
 	for _, id := range ms.copyTargets(i, holder) {
@@ -147,11 +145,11 @@ func (ms *membership) copyOne(ctx context.Context, i cluster.StackImage, holder 
 		}
 		errs = append(errs, fmt.Errorf("node %s: %w", ms.n.Name(id), err))
 	}
-	return errors.Join(errs...) // nil: there is no other node, and nothing to wait for
+	return errors.Join(errs...) // nil if there is no other node
 }
 
-// copyTargets are the nodes that may take an image, in an order that is the same each
-// time, so that whoever asks again asks the same node, and another one for each image.
+// copyTargets orders the candidate nodes by rendezvous hashing. A retry therefore
+// asks the same node, and different images go to different nodes.
 func (ms *membership) copyTargets(i cluster.StackImage, holder string) (ids []string) {
 	for id := range ms.liveNodes() {
 		if id != holder {
@@ -160,15 +158,15 @@ func (ms *membership) copyTargets(i cluster.StackImage, holder string) (ids []st
 	}
 	rank := func(node string) uint64 {
 		h := fnv.New64a()
-		_, _ = io.WriteString(h, i.Image+i.Digest+node) // a hash takes all
+		_, _ = io.WriteString(h, i.Image+i.Digest+node) // never fails
 		return h.Sum64()
 	}
 	slices.SortFunc(ids, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
 	return ids
 }
 
-// copyTo asks until a node has an image. That it was asked is forgotten when its
-// daemon ends; the next question begins anew.
+// copyTo polls a node until it has the image. If its daemon restarts, the next poll
+// starts the fetch again.
 func (ms *membership) copyTo(ctx context.Context, node string, i cluster.StackImage) error {
 	for {
 		var a fetchStatus
@@ -188,16 +186,16 @@ func (ms *membership) copyTo(ctx context.Context, node string, i cluster.StackIm
 	}
 }
 
-// fetchPath has a node take an image from the others. The answer comes at once.
+// fetchPath asks a node to fetch an image from its peers. The request does not block.
 const fetchPath = "/cluster/v1/take-image"
 
-// fetchStatus is how that is getting on; the zero value is under way.
+// fetchStatus is the progress of a fetch. The zero value means in progress.
 type fetchStatus struct {
 	Has    bool   `json:"has,omitempty"`
-	Failed string `json:"failed,omitempty"` // the next question begins again
+	Failed string `json:"failed,omitempty"` // the next request starts a new fetch
 }
 
-// imageFetches are the images that this node is taking.
+// imageFetches tracks the fetches that run on this node.
 type imageFetches struct {
 	mu   sync.Mutex
 	list map[cluster.StackImage]*fetchStatus // guarded by mu
@@ -214,7 +212,7 @@ func (ms *membership) handleFetch(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// fetchImage begins to take an image, or tells what has become of that.
+// fetchImage starts a fetch, or returns the status of the one already started.
 func (ms *membership) fetchImage(i cluster.StackImage) fetchStatus {
 	if ms.n.cfg.TakeImage == nil || strings.TrimSpace(i.Image) == "" {
 		return fetchStatus{Failed: runtime.ErrInvalid.Error()}
@@ -223,7 +221,7 @@ func (ms *membership) fetchImage(i cluster.StackImage) fetchStatus {
 	defer ms.fetches.mu.Unlock()
 	if t := ms.fetches.list[i]; t != nil {
 		if t.Has || t.Failed != "" {
-			delete(ms.fetches.list, i) // told once: the image may go again
+			delete(ms.fetches.list, i) // report once: the image may be removed later
 		}
 		return *t
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestLonelyImages(t *testing.T) {
+func TestSoleHolders(t *testing.T) {
 	v := inventory{self: "a"}
 	v.setOwn(nodeInventory{images: []string{"app:latest", Rare("1"), Rare("2"), Rare("5"), "sha256:0"}, version: 1})
 	v.set(map[string]nodeInventory{

@@ -14,8 +14,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// A change of a machine's place takes several files. These tests leave them as
-// a kill -9 between any two of them does, and start again.
+// A join, leave or demotion changes several files. These tests restart from what a
+// kill -9 between any two of them leaves behind.
 
 func config(dir string) Config {
 	return Config{
@@ -164,8 +164,7 @@ func TestKilledWhileLeaving(t *testing.T) {
 	}
 }
 
-// A worker has nothing of what only managers may have, also when it was one and
-// the daemon was killed while it became a worker.
+// A worker keeps no manager data, even if the daemon was killed during its demotion.
 func TestAWorkerHasNothingOfAManager(t *testing.T) {
 	dir := t.TempDir()
 	opened(t, dir)

@@ -1,9 +1,9 @@
-// Package node is this machine's part in a cluster.
+// Package node connects this machine to a cluster.
 //
-// Every machine begins as a cluster of its own: one manager, nothing listens
-// ("solo"). Init opens that cluster to others; Join makes the machine a part of
-// another one; Leave makes it solo again. What it is stands in member.json,
-// which is written in one step and is the point of no return of each of these.
+// Every machine starts as a single-node cluster with one manager and no open
+// port ("solo"). Init opens that cluster to other nodes, Join moves the machine
+// to another cluster, and Leave makes it solo again. Each of the three commits
+// with one atomic change to member.json.
 //
 //	            +--------------------- Node ---------------------+
 //	api ------> | Manager (solo, manager)    Client (every node) | ---> agent
@@ -12,7 +12,7 @@
 //	            |  Port: raft | sessions | HTTP     Gossip        |
 //	            +-------------------------------------------------+
 //
-// An epoch is the time in which a machine belongs to one cluster under one ID:
-// Join and Leave end it, and everything but the port is made anew. Promotion
-// and demotion start and end the Manager within an epoch.
+// A membership holds everything that runs while the machine belongs to one
+// cluster under one node ID. Join and Leave close it and open a new one.
+// Promotion and demotion start and stop the Manager within a membership.
 package node

@@ -15,9 +15,8 @@ import (
 	"github.com/dhow-project/dhow/stack/plan"
 )
 
-// This file is what the API and the other parts of the daemon ask, wherever
-// this machine stands. What needs the replicated state is answered by the
-// Manager; on a worker it is refused, as the API passes such requests on.
+// The API and the rest of the daemon call these methods on any node. A worker
+// refuses those that need the replicated state; the API forwards such requests.
 
 // Self is the ID of this node.
 func (n *Node) Self() string { return n.current().node }
@@ -25,7 +24,7 @@ func (n *Node) Self() string { return n.current().node }
 // ClusterID is the ID of the cluster.
 func (n *Node) ClusterID() string { return n.current().cluster }
 
-// Local is what this node knows of itself.
+// Local returns this node's own view of its membership.
 func (n *Node) Local() cluster.LocalStatus {
 	ms := n.current()
 	st := cluster.LocalStatus{Node: ms.node, State: cluster.Alone, Manager: ms.currentManager() != nil}
@@ -45,13 +44,13 @@ func (n *Node) Local() cluster.LocalStatus {
 	return st
 }
 
-// Leader is the node that leads, as far as this one knows.
+// Leader returns the ID of the leader, if it is known.
 func (n *Node) Leader() (string, bool) {
 	l := n.current().leader()
 	return l, l != ""
 }
 
-// LeaderChanged is closed when Leader may answer otherwise.
+// LeaderChanged returns a channel that is closed when the leader may have changed.
 func (n *Node) LeaderChanged() <-chan struct{} {
 	ms := n.current()
 	if m := ms.currentManager(); m != nil {
@@ -60,12 +59,11 @@ func (n *Node) LeaderChanged() <-chan struct{} {
 	return ms.client.Changed()
 }
 
-// Peers are all nodes but this one, by ID. Down are those that the cluster holds
-// for dead; while no manager is known to lead, also those that this node takes
-// for dead itself.
+// Peers returns all other nodes, sorted by ID. A peer is Down if the cluster says so
+// or, while no leader is known, if gossip does.
 func (n *Node) Peers() []cluster.Peer { return n.current().observedPeers() }
 
-// Index of the last change applied here; 0 without a copy of the state.
+// Index returns the last applied log index, or 0 on a worker.
 func (n *Node) Index() uint64 {
 	if m := n.Manager(); m != nil {
 		return m.Index()
@@ -133,7 +131,7 @@ func (n *Node) Verify(ctx context.Context) error {
 	return do(n, func(m *cluster.Manager) error { return m.Verify(ctx) })
 }
 
-// MayAsk reports whether requests that a node passes on to this one are to be answered.
+// MayAsk reports whether node may forward API requests to this one.
 func (n *Node) MayAsk(node string) bool {
 	ms := n.current()
 	if m := ms.currentManager(); m != nil && m.Known() {
@@ -309,9 +307,9 @@ func (n *Node) Networks() []stack.Network {
 	return v.Networks
 }
 
-// networks is who knows them: the manager that leads, and elsewhere what the
-// leader has told this node, with its tasks. A manager that follows may be behind
-// that: after a restart it would put a task into the network that was there before.
+// networks returns the source for network lookups: the manager on the leader, the
+// view elsewhere. A follower's state may lag behind the view that came with its
+// tasks, so after a restart it could attach a task to an outdated network.
 func (ms *membership) networks() (*cluster.Manager, dispatch.View) {
 	v := ms.client.View()
 	if m := ms.currentManager(); m != nil && (m.Leading() || v.Cluster == "") {
@@ -320,7 +318,7 @@ func (ms *membership) networks() (*cluster.Manager, dispatch.View) {
 	return nil, v
 }
 
-// find is the view's network of a name, an ID, or the unique beginning of one.
+// find looks up a network in the view by name, ID or unique ID prefix.
 func find(v dispatch.View, ref string) (stack.Network, bool) {
 	var found []stack.Network
 	for _, nw := range v.Networks {

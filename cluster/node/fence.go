@@ -12,30 +12,30 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// fence is what the agent sees of its tasks: those of exclusive services only
-// while this node's lease holds. When no manager has been heard of for most of
-// a lease they are ended here, before another node may run them, whatever the
-// managers think of this node. They come back when a manager says so.
+// fence lets the agent run tasks of exclusive services only while this node holds
+// its lease. If no manager answers for most of a lease, the fence stops those tasks
+// before another node may start them, whatever the managers believe about this node.
+// They resume when a manager renews the lease.
 //
-// The end of the lease is also written to a file, before such a task is shown
-// for the first time and each time it moves: should this process die or stand
-// still, the shims of their containers end them.
+// The fence writes the lease's expiry to a file before it first lets such a task
+// run, and again on every renewal. If the daemon dies or stalls, the shims read the
+// file and stop the containers.
 type fence struct {
 	cfg fenceConfig
 
 	mu           sync.Mutex
 	hasExclusive bool          // guarded by mu: there are exclusive tasks here
-	held         bool          // guarded by mu: the lease has held since there are
-	pendingUntil time.Time     // guarded by mu: until then, who has no lease yet is given the time to get one
-	inherited    int64         // guarded by mu: end of the lease that a process before this one has left
-	written      int64         // guarded by mu: what the file says; 0: not known
-	state        leaseState    // guarded by mu: the last that Assignments or run has seen
-	changed      chan struct{} // guarded by mu: closed and replaced when told has changed
+	held         bool          // guarded by mu: the lease was held at some time since they arrived
+	pendingUntil time.Time     // guarded by mu: deadline for getting the first lease
+	inherited    int64         // guarded by mu: expiry that the previous daemon wrote
+	written      int64         // guarded by mu: expiry in the file; 0 if unknown
+	state        leaseState    // guarded by mu: as last computed
+	changed      chan struct{} // guarded by mu: closed and replaced when state changes
 
-	wake chan struct{} // capacity 1: run has something to do
+	wake chan struct{} // capacity 1: wakes run
 }
 
-// fenceConfig is what a fence needs.
+// fenceConfig configures a fence.
 type fenceConfig struct {
 	client interface {
 		Assignments(node string) []stack.Assignment
@@ -43,33 +43,33 @@ type fenceConfig struct {
 		Report(ctx context.Context, reports []stack.TaskReport) error
 		Term() (from, until time.Time)
 	}
-	file  string      // "": none is kept
-	alone func() bool // nobody else could run anything: the lease has no end; it may become one of several at any time
-	clock *clock      // nil: the machine's
+	file  string      // "": write no file
+	alone func() bool // a solo node's lease never expires; may turn false at any time
+	clock *clock      // nil: bootClock
 	log   *slog.Logger
 }
 
-// leaseState is how it stands with the lease.
+// leaseState says whether exclusive tasks may run.
 type leaseState int
 
 const (
-	leasePending leaseState = iota // there has been none yet: nothing starts, what runs is left to its shim
+	leasePending leaseState = iota // no lease yet: nothing starts, and shims guard what already runs
 	leaseHeld
 	leaseExpired
 )
 
 const (
-	// fenceMargin is how long before the end of the lease exclusive tasks are ended:
-	// they have to be gone when it is over.
+	// fenceMargin is how long before the lease expires exclusive tasks are stopped. They
+	// must be gone by the expiry.
 	fenceMargin = 1500 * time.Millisecond
-	// fenceGrace is what they get between the signal to stop and the kill, which
-	// comes before their shims' own (lease.Margin).
+	// fenceGrace is the time between the stop signal and the kill. The kill comes before
+	// the shim's own (lease.Margin).
 	fenceGrace = 800 * time.Millisecond
-	// leaseWriteInterval is how often the file follows the lease.
+	// leaseWriteInterval is how often the lease file is updated.
 	leaseWriteInterval = time.Second
 )
 
-// firstLease is what a node has at least when it calls for the first time.
+// firstLease is the shortest lease that a node's first session grants.
 var firstLease = dispatch.DefaultTerms(1).Lease
 
 func newFence(cfg fenceConfig) *fence {
@@ -84,15 +84,15 @@ func newFence(cfg fenceConfig) *fence {
 	if end, err := lease.Read(cfg.file); err == nil {
 		f.inherited = end
 	}
-	if f.inherited == lease.Never && !cfg.alone() { // it was alone until now: the others know of no other lease
+	if f.inherited == lease.Never && !cfg.alone() { // solo until now: the managers assume an ordinary lease
 		f.inherited = cfg.clock.boot() + int64(firstLease)
 		f.store(f.inherited)
 	}
 	return f
 }
 
-// Assignments of this node. How it stands is found out before what is assigned is
-// read: a lease counts for what was told with it.
+// Assignments returns the node's tasks, filtered by the lease. It reads the lease
+// before the final list, because a lease does not cover older assignments.
 func (f *fence) Assignments(node string) []stack.Assignment {
 	list := f.cfg.client.Assignments(node)
 	for {
@@ -106,7 +106,7 @@ func (f *fence) Assignments(node string) []stack.Assignment {
 
 func exclusive(a stack.Assignment) bool { return a.Service != nil && a.Service.Exclusive }
 
-// filter is the list as the agent may see it.
+// filter lowers the desired state of exclusive tasks unless the lease is held.
 func (s leaseState) filter(list []stack.Assignment) []stack.Assignment {
 	if s == leaseHeld {
 		return list
@@ -126,7 +126,7 @@ func (s leaseState) filter(list []stack.Assignment) []stack.Assignment {
 	return list
 }
 
-// refresh finds out how it stands, some being whether there are exclusive tasks.
+// refresh records whether there are exclusive tasks and recomputes the lease state.
 func (f *fence) refresh(hasExclusive bool) leaseState {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -140,7 +140,7 @@ func (f *fence) refresh(hasExclusive bool) leaseState {
 	return f.refreshLocked()
 }
 
-// refreshLocked finds out how it stands, and sees to it that the file says so first.
+// refreshLocked recomputes the lease state. A lease counts only once it is in the file.
 func (f *fence) refreshLocked() leaseState {
 	end, now := f.endLocked(), leaseExpired
 	switch left := time.Duration(end - f.cfg.clock.boot()); {
@@ -157,7 +157,7 @@ func (f *fence) refreshLocked() leaseState {
 	return now
 }
 
-// endLocked is when the lease ends, in ns since boot.
+// endLocked returns the lease's expiry in ns since boot.
 func (f *fence) endLocked() int64 {
 	if f.cfg.alone() {
 		return lease.Never
@@ -169,8 +169,8 @@ func (f *fence) endLocked() int64 {
 	return f.cfg.clock.at(from, until)
 }
 
-// writeLocked makes the file say end, and says whether it does. There is no file
-// to keep while nothing needs it.
+// writeLocked stores end in the lease file and reports success. It skips the write
+// while there are no exclusive tasks.
 func (f *fence) writeLocked(end int64) bool {
 	if f.cfg.file == "" || f.written == end || !f.hasExclusive {
 		return true
@@ -188,7 +188,7 @@ func (f *fence) store(end int64) bool {
 	return true
 }
 
-// Changed is closed when Assignments may answer otherwise.
+// Changed returns a channel that is closed when Assignments may have changed.
 func (f *fence) Changed() <-chan struct{} {
 	assigned := f.cfg.client.Changed()
 	f.mu.Lock()
@@ -215,7 +215,7 @@ func (f *fence) run(ctx context.Context) error {
 		f.mu.Lock()
 		var next <-chan time.Time
 		if f.hasExclusive {
-			pause := fenceMargin / 6 // it may come back at any time
+			pause := fenceMargin / 6 // poll: the lease may be renewed at any time
 			if f.refreshLocked() == leaseHeld {
 				pause = min(leaseWriteInterval, time.Duration(f.endLocked()-f.cfg.clock.boot())-fenceMargin)
 			}

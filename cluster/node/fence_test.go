@@ -13,12 +13,12 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// session is a client of dispatch that says what a test tells it.
+// session is a fake dispatch client.
 type session struct {
 	mu          sync.Mutex
 	tasks       []stack.Assignment
 	from, until time.Time
-	asked       func() // called when the tasks are
+	asked       func() // called by Assignments
 }
 
 func (s *session) Assignments(string) []stack.Assignment {
@@ -109,7 +109,7 @@ func TestWithoutExclusiveTasksNoFileIsKept(t *testing.T) {
 	x.shows("one", x.boot+int64(firstLease), stack.DesiredRun)
 }
 
-// Who has no session for a lease's time after its start gives up.
+// A node gives up if it gets no session within one lease of its start.
 func TestALeaseThatNeverComes(t *testing.T) {
 	x := newFenceFixture(t, false, tasks(true))
 	x.shows("at the start", 0, stack.DesiredCreate)
@@ -133,7 +133,7 @@ func TestARestartedDaemonInheritsTheLease(t *testing.T) {
 	x.shows("one that begins after the end", end, stack.DesiredCreate)
 }
 
-// Alone, there is nobody else to run anything; that ends when others come.
+// A solo node's lease never expires, until other nodes can join.
 func TestAMachineAlone(t *testing.T) {
 	x := newFenceFixture(t, true, tasks(true))
 	x.shows("alone", lease.Never, stack.DesiredRun)
@@ -147,13 +147,13 @@ func TestAMachineAlone(t *testing.T) {
 	x.shows("that are gone", end, stack.DesiredRemove)
 	x.alone = true
 	x.shows("alone again", lease.Never, stack.DesiredRun)
-	x.alone = false // it enters another cluster with its next epoch
+	x.alone = false // its next membership is in another cluster
 	x.session.from, x.session.until = time.Time{}, time.Time{}
 	x.f = newFence(x.cfg)
 	x.shows("in another cluster", x.boot+int64(firstLease), stack.DesiredRun)
 }
 
-// A lease is for what was told with it, not for what was told before.
+// A lease covers the assignments sent with it, not earlier ones.
 func TestALeaseThatComesWhileTheTasksAreRead(t *testing.T) {
 	x := newFenceFixture(t, false, tasks(true))
 	reads := 0

@@ -11,22 +11,22 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// portsPath is where a manager asks a node for its host ports.
+// portsPath asks a node which host ports are in use.
 const portsPath = "/cluster/v1/ports"
 
-// maxPorts bounds the ports of one question.
+// maxPorts bounds the ports in one request.
 const maxPorts = 4096
 
-// portsRequest is the question, portsTaken the answer.
+// portsRequest lists the ports to check.
 type portsRequest struct {
 	Ports []stack.Port `json:"ports"`
 }
 
 type portsResponse struct {
-	Taken []string `json:"taken,omitempty"` // a sentence for each that a process has
+	Taken []string `json:"taken,omitempty"` // one message for each port in use
 }
 
-// nodePorts fits cluster.NodePorts.
+// nodePorts implements cluster.NodePorts.
 type nodePorts struct{ ms *membership }
 
 // PortsTaken asks one node, which may be this one.
@@ -48,7 +48,7 @@ func (ms *membership) portsTaken(ports []stack.Port) []string {
 	return ms.n.cfg.PortsTaken(ports)
 }
 
-// handlePorts answers managers.
+// handlePorts serves portsPath, to managers only.
 func (ms *membership) handlePorts(w http.ResponseWriter, r *http.Request) {
 	peer, _ := port.PeerOf(r)
 	if !ms.isManager(peer) {

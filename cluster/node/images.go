@@ -10,20 +10,20 @@ import (
 	"github.com/dhow-project/dhow/cluster"
 )
 
-// holdersPath answers which nodes have an image.
+// holdersPath asks the leader which nodes have an image.
 const holdersPath = "/cluster/v1/holders"
 
-// maxGuesses is how many nodes are asked for an image when it is not known who has it.
+// maxGuesses is how many nodes are tried beyond the known holders of an image.
 const maxGuesses = 8
 
-// holders is a question for the nodes that have an image, and its answer.
+// holders is both the request and the response of holdersPath.
 type holders struct {
 	Key   string   `json:"key,omitempty"`
 	Nodes []string `json:"nodes,omitempty"`
 }
 
-// Holders lists nodes that may have an image: those of which the leader knows it
-// first, then some others that are up.
+// Holders lists the nodes that may have an image: first the holders that the leader
+// knows, then a few other live nodes.
 func (n *Node) Holders(ctx context.Context, key string) []string {
 	ms := n.current()
 	if ms.record() == nil {
@@ -35,7 +35,7 @@ func (n *Node) Holders(ctx context.Context, key string) []string {
 	if m := ms.currentManager(); m != nil && m.Leading() {
 		found.Nodes = ms.inventory.holders(key)
 	} else {
-		_ = ms.callLeader(limited, holdersPath, holders{Key: key}, &found) // without an answer some nodes are asked themselves
+		_ = ms.callLeader(limited, holdersPath, holders{Key: key}, &found) // on failure, fall back to guessing
 	}
 	var known, guesses []string
 	for _, p := range ms.peers() {
@@ -43,32 +43,32 @@ func (n *Node) Holders(ctx context.Context, key string) []string {
 		case p.Down:
 		case slices.Contains(found.Nodes, p.ID):
 			known = append(known, p.ID)
-		case len(guesses) < maxGuesses: // an image that came a moment ago is not on the leader's list yet
+		case len(guesses) < maxGuesses: // the leader's inventory may lag
 			guesses = append(guesses, p.ID)
 		}
 	}
 	return append(known, guesses...)
 }
 
-// wantedPath answers which images stacks have.
+// wantedPath asks the leader which images the stacks use.
 const wantedPath = "/cluster/v1/images-wanted"
 
-// ImagesQuestion asks which images stacks have, in a version or revision that is kept.
+// ImagesQuestion asks which images any stored version or revision of a stack uses.
 type ImagesQuestion struct {
 	Images map[string][]string `json:"images,omitempty"` // digests and names by ID
-	Stacks []string            `json:"stacks,omitempty"` // of which it is asked whether they exist
+	Stacks []string            `json:"stacks,omitempty"` // stacks to check for existence
 }
 
-// ImagesAnswer is the answer.
+// ImagesAnswer is the response to an ImagesQuestion.
 type ImagesAnswer struct {
-	Wanted map[string]string `json:"wanted,omitempty"` // the stack by ID
+	Wanted map[string]string `json:"wanted,omitempty"` // stack name by image ID
 	Stacks []string          `json:"stacks,omitempty"` // those that exist
 }
 
-// imagesPerRequest keeps a question below maxQuestion.
+// imagesPerRequest keeps a request below maxBodySize.
 const imagesPerRequest = 1000
 
-// ImagesWanted asks the manager that leads.
+// ImagesWanted asks the leader which of the images are still in use.
 func (n *Node) ImagesWanted(ctx context.Context, req ImagesQuestion) (a ImagesAnswer, err error) {
 	ms := n.current()
 	a.Wanted = map[string]string{}
@@ -103,10 +103,10 @@ func wantedImages(ctx context.Context, m *cluster.Manager, req ImagesQuestion) (
 	return a, nil
 }
 
-// Client speaks to a node's port.
+// Client returns an HTTP client for a node's cluster port.
 func (n *Node) Client(node string) *http.Client { return n.current().port.HTTPClient(node) }
 
-// Name is what people call a node.
+// Name returns a node's hostname, or its ID if the hostname is unknown.
 func (n *Node) Name(node string) string {
 	for _, p := range n.current().peers() {
 		if p.ID == node && p.Hostname != "" {
@@ -116,5 +116,5 @@ func (n *Node) Name(node string) string {
 	return node
 }
 
-// Refresh tells the leader what this node has now.
+// Refresh sends the node's current description to the leader.
 func (n *Node) Refresh() { n.current().client.Refresh() }

@@ -11,16 +11,17 @@ import (
 	"github.com/dhow-project/dhow/cluster/dispatch"
 )
 
-// inventory is what this node has, and the nodes that call this manager.
+// inventory tracks the images and volumes of this node and, on the leader, of every
+// node with a session.
 type inventory struct {
 	self   string // this node
 	mu     sync.Mutex
 	own    nodeInventory            // guarded by mu
-	others map[string]nodeInventory // guarded by mu: of the others
-	change chan struct{}            // guarded by mu; nil until somebody asks
+	others map[string]nodeInventory // guarded by mu
+	change chan struct{}            // guarded by mu; created by Changed
 }
 
-// nodeInventory of one node; a new one of the same content has the same version.
+// nodeInventory lists one node's images and volumes. The version is a content hash.
 type nodeInventory struct {
 	images, volumes []string
 	version         uint64
@@ -30,7 +31,7 @@ func inventoryOf(d *dispatch.Description) nodeInventory {
 	return nodeInventory{d.Images, d.Volumes, digest(d)}
 }
 
-// Inventory fits loop.Inventory.
+// Inventory implements loop.Inventory.
 func (v *inventory) Inventory(node string) (images, volumes []string, version uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -41,7 +42,7 @@ func (v *inventory) Inventory(node string) (images, volumes []string, version ui
 	return s.images, s.volumes, s.version
 }
 
-// Changed is closed when a node is heard to have something else.
+// Changed returns a channel that is closed when any node's inventory changes.
 func (v *inventory) Changed() <-chan struct{} {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -51,7 +52,7 @@ func (v *inventory) Changed() <-chan struct{} {
 	return v.change
 }
 
-// set takes what all other nodes have.
+// set replaces the inventories of the other nodes.
 func (v *inventory) set(have map[string]nodeInventory) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -60,7 +61,7 @@ func (v *inventory) set(have map[string]nodeInventory) {
 	v.notifyLocked(same)
 }
 
-// setOwn takes what this node has: a leader has no session with itself.
+// setOwn replaces this node's inventory. A leader has no session with itself.
 func (v *inventory) setOwn(s nodeInventory) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -76,7 +77,7 @@ func (v *inventory) notifyLocked(same bool) {
 	}
 }
 
-// holders are the nodes that have an image, by ID, digest or name.
+// holders returns the nodes that have an image, given by ID, digest or name.
 func (v *inventory) holders(image string) (nodes []string) {
 	image = strings.TrimPrefix(strings.TrimPrefix(image, "docker.io/"), "library/")
 	v.mu.Lock()
@@ -93,8 +94,8 @@ func (v *inventory) holders(image string) (nodes []string) {
 	return nodes
 }
 
-// soleHolders are the images that one node alone has told to be rare, with that node.
-// Only nodes that are up count; those that are lost are remembered.
+// soleHolders maps each rare image that exactly one live node has to that node. The
+// inventory still includes failed nodes, so the caller says which are up.
 func (v *inventory) soleHolders(up map[string]bool) map[string]string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -122,7 +123,7 @@ func (v *inventory) soleHolders(up map[string]bool) map[string]string {
 	return found
 }
 
-// follow keeps up with the sessions while this manager leads.
+// follow copies the inventories from the sessions while this manager leads.
 func (v *inventory) follow(ctx context.Context, s *dispatch.Server) error {
 	for {
 		changed := s.Changed()

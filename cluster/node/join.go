@@ -17,8 +17,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Init opens this machine's cluster to others and returns the node's ID. Its
-// stacks run on.
+// Init opens this machine's cluster to other nodes and returns the node ID. Running
+// stacks are not disturbed.
 func (n *Node) Init(ctx context.Context, opt cluster.InitOptions) (string, error) {
 	n.transitionMu.Lock()
 	defer n.transitionMu.Unlock()
@@ -54,10 +54,10 @@ func (n *Node) Init(ctx context.Context, opt cluster.InitOptions) (string, error
 	ms.member = m
 	runs := ms.group != nil
 	ms.mu.Unlock()
-	if err := ms.listen(); err != nil { // it was free a moment ago
+	if err := ms.listen(); err != nil { // unlikely: newRecord has just probed the address
 		n.log.Error("not reachable for other nodes", "error", err)
 	}
-	if runs { // else run starts it
+	if runs { // otherwise run starts them
 		ms.startMemberLoops()
 	}
 	ms.client.Refresh()
@@ -79,8 +79,8 @@ func (ms *membership) issueOwnCertificate(ctx context.Context) error {
 	return ms.n.id.Install(p.Certificate, p.Roots)
 }
 
-// Join makes this machine a node of another's cluster. What it was before ends
-// when that cluster has taken it in.
+// Join makes this machine a node of another cluster. The solo state is discarded
+// only after that cluster has admitted the node.
 func (n *Node) Join(ctx context.Context, opt cluster.JoinOptions) error {
 	n.transitionMu.Lock()
 	defer n.transitionMu.Unlock()
@@ -120,15 +120,14 @@ func (n *Node) Join(ctx context.Context, opt cluster.JoinOptions) error {
 	return n.requestTransition(ctx, func(ctx context.Context) error { return n.finishJoining(ctx, m, p) })
 }
 
-// joinTimeout is how long a machine that joins waits for somebody who leads:
-// longer than an election.
+// joinTimeout bounds a joining node's wait for a leader. It outlasts an election.
 const joinTimeout = 15 * time.Second
 
-// requestAdmission shows the token to the manager that leads, and gets papers. Asked
-// again after an answer that was lost, the manager gives the same node's.
+// requestAdmission exchanges the join token for certificates. A retry after a lost
+// response gets certificates for the same node ID.
 func (n *Node) requestAdmission(ctx context.Context, token identity.Token, remotes []string, m *memberRecord, a stack.Availability) (cluster.Papers, error) {
 	var p cluster.Papers
-	if _, certified := n.id.Self(); certified { // of an attempt to open this machine's own cluster, or to enter another
+	if _, certified := n.id.Self(); certified { // left by a failed Init or Join
 		if err := n.id.Clear(); err != nil {
 			return p, err
 		}
@@ -152,16 +151,16 @@ func (n *Node) requestAdmission(ctx context.Context, token identity.Token, remot
 		case isPermanent(err):
 			return p, fmt.Errorf("join through %s: %w", addr, err)
 		}
-		if !sleep(ctx, 300*time.Millisecond) { // between two leaders
+		if !sleep(ctx, 300*time.Millisecond) { // an election may be in progress
 			return p, fmt.Errorf("join through %s: %w", addr, err)
 		}
 	}
 }
 
-// maxJoinRedirects bounds how often a manager may send the machine to another one.
+// maxJoinRedirects bounds the redirects from one manager to another.
 const maxJoinRedirects = 5
 
-// postAdmission shows the token to one manager, or to the one that it names instead.
+// postAdmission sends the join request to one manager and follows its redirects.
 func postAdmission(ctx context.Context, token identity.Token, addr string, req cluster.Admission) (p cluster.Papers, err error) {
 	for range maxJoinRedirects {
 		var c *http.Client
@@ -179,7 +178,7 @@ func postAdmission(ctx context.Context, token identity.Token, addr string, req c
 	return p, err
 }
 
-// finishJoining is between two epochs: it puts the papers to use.
+// finishJoining is the transition that installs the certificates and opens the new membership.
 func (n *Node) finishJoining(ctx context.Context, m *memberRecord, p cluster.Papers) error {
 	m.Cluster, m.Node, m.Role = p.Cluster, p.Node, p.Role
 	for _, other := range p.Managers {
@@ -201,8 +200,8 @@ func (n *Node) finishJoining(ctx context.Context, m *memberRecord, p cluster.Pap
 	return n.startMembership(ctx, m)
 }
 
-// Leave makes this machine a cluster of its own again. Its tasks' containers
-// go; their volumes stay.
+// Leave makes this machine solo again. It removes the containers of the cluster's
+// tasks and keeps their volumes.
 func (n *Node) Leave(ctx context.Context, force bool) error {
 	n.transitionMu.Lock()
 	defer n.transitionMu.Unlock()
@@ -226,10 +225,11 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 	return n.requestTransition(ctx, n.finishLeaving)
 }
 
-// verifyTimeout bounds the wait for the present state where an older one does too.
+// verifyTimeout bounds the wait for current state where stale state is acceptable.
 const verifyTimeout = 2 * time.Second
 
-// mayLeave refuses what would cost the others more than a node.
+// mayLeave refuses to let a manager leave without force, because the cluster could
+// lose its quorum or its state.
 func (ms *membership) mayLeave(ctx context.Context, m *memberRecord, force bool) error {
 	if m.Role != stack.RoleManager || m.Removed || force {
 		return nil
@@ -237,7 +237,7 @@ func (ms *membership) mayLeave(ctx context.Context, m *memberRecord, force bool)
 	if mgr := ms.currentManager(); mgr != nil { // the other managers may have left a moment ago
 		limited, cancel := context.WithTimeout(ctx, verifyTimeout)
 		defer cancel()
-		if err := mgr.Verify(limited); err != nil { // no majority: refused all the same, by what was known last
+		if err := mgr.Verify(limited); err != nil { // no quorum: word the refusal from stale state
 			ms.log.Debug("who manages may be out of date", "error", err)
 		}
 	}
@@ -247,8 +247,8 @@ func (ms *membership) mayLeave(ctx context.Context, m *memberRecord, force bool)
 	return fmt.Errorf("this node is a manager; `dhow node demote` it first, or use --force, which can leave the others without a majority: %w", runtime.ErrConflict)
 }
 
-// depart tells the cluster that this node goes. The last manager has nobody to
-// tell, and whom the cluster has removed need not.
+// depart tells the leader that this node is leaving. It does nothing on the last
+// manager or on a node that was already removed.
 func (ms *membership) depart(ctx context.Context, force bool) error {
 	timeout := requestTimeout
 	if force {
@@ -271,12 +271,12 @@ func (ms *membership) depart(ctx context.Context, force bool) error {
 	}
 	err := ms.callLeader(limited, departPath, struct{}{}, &struct{}{})
 	if errors.Is(err, runtime.ErrForbidden) {
-		return nil // it is not one of them any more
+		return nil // already removed
 	}
 	return err
 }
 
-// finishLeaving is between two epochs: nothing of the cluster stays.
+// finishLeaving is the transition that deletes the cluster's data from this machine.
 func (n *Node) finishLeaving(ctx context.Context) error {
 	ms := n.current()
 	err := errors.Join(n.cfg.Drop(ctx, ms.cluster), ms.removeState(), n.id.Clear())
@@ -294,7 +294,7 @@ func (n *Node) finishLeaving(ctx context.Context) error {
 	return n.startMembership(ctx, nil)
 }
 
-// forceNew makes this manager the only one, when most of the others are lost.
+// forceNew makes this manager the only one, to recover from a lost quorum.
 func (n *Node) forceNew(ctx context.Context) (string, error) {
 	ms := n.current()
 	m := ms.record()
@@ -316,8 +316,8 @@ func (n *Node) forceNew(ctx context.Context) (string, error) {
 	})
 }
 
-// forceSingleManager makes the state on disk that of the only manager. It is done again when
-// a crash came in between.
+// forceSingleManager rewrites the state on disk so that this node is the only voter.
+// After a crash, the next start repeats it.
 func (ms *membership) forceSingleManager() error {
 	if err := cluster.Recover(ms.n.cfg.DataDir, ms.node, ms.log); err != nil {
 		return err

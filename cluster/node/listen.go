@@ -8,11 +8,7 @@ import (
 	"github.com/dhow-project/dhow/cluster/port"
 )
 
-// This file keeps this machine reachable: a daemon whose address has gone, as
-// when a network comes up late, runs on and listens when it is there.
-
-// listen opens this machine to the others, at the address that its listen
-// address is now.
+// listen resolves the listen address and opens the cluster port on it.
 func (ms *membership) listen() error {
 	m := ms.record()
 	at, err := resolve(m.Listen)
@@ -31,8 +27,9 @@ func (ms *membership) listen() error {
 	return err
 }
 
-// maintainListener listens as soon as that is possible, and anew where the
-// interface that was named has another address.
+// maintainListener retries until the cluster port is open, because a network may
+// come up after the daemon. It reopens the port when the configured interface gets a
+// new address.
 func (ms *membership) maintainListener(ctx context.Context) error {
 	last := ""
 	for {
@@ -65,13 +62,13 @@ func (ms *membership) maintainListener(ctx context.Context) error {
 	}
 }
 
-// membershipStatus is what the manager that leads says of the node that asks.
+// membershipStatus tells a node whether it still belongs to the cluster.
 type membershipStatus struct {
 	Member bool `json:"member"`
 }
 
-// detectRemoval finds out why no manager wants to talk to this node: a node that
-// was removed while it was away is told so by nobody else.
+// detectRemoval asks the leader, while there is no session, whether this node is
+// still a member. A node that was removed while offline cannot find out otherwise.
 func (ms *membership) detectRemoval(ctx context.Context) error {
 	wait := retryInterval / 2
 	for {
@@ -88,7 +85,7 @@ func (ms *membership) detectRemoval(ctx context.Context) error {
 		err := ms.callLeaderOnce(limited, port.StandingPath, struct{}{}, &st)
 		cancel()
 		if err != nil {
-			continue // nobody knows
+			continue // no leader answered
 		}
 		if st.Member {
 			wait = requestTimeout
@@ -97,7 +94,7 @@ func (ms *membership) detectRemoval(ctx context.Context) error {
 	}
 }
 
-// setRemoved keeps what the cluster says of this node, and lets the agent know.
+// setRemoved stores whether the cluster has removed this node, and wakes the agent.
 func (ms *membership) setRemoved(yes bool) {
 	if ms.record().Removed == yes {
 		return
@@ -111,7 +108,7 @@ func (ms *membership) setRemoved(yes bool) {
 	ms.n.notify()
 }
 
-// problem is why this node is of no use to its cluster; "": it is.
+// problem explains why this node cannot take part in its cluster, or returns "".
 func (ms *membership) problem() string {
 	m := ms.record()
 	if m == nil {

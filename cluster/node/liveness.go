@@ -12,10 +12,10 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// liveness is what this machine knows of other nodes' lives, by sessions and gossip.
+// liveness feeds the leader's failure detector from sessions and gossip.
 type liveness struct{ ms *membership }
 
-// Look is what is known now, by node.
+// Look returns a function that gives the latest observation of a node.
 func (l liveness) Look() func(node string) cluster.Sighting {
 	sessions, g := l.ms.dispatchServer().Sessions(), l.ms.currentGossip()
 	return func(node string) cluster.Sighting {
@@ -34,7 +34,7 @@ func (l liveness) Look() func(node string) cluster.Sighting {
 	}
 }
 
-// Terms are those of the sessions now.
+// Terms returns the current lease length and heartbeat interval.
 func (l liveness) Terms() (lease, heartbeat time.Duration) {
 	t := l.ms.dispatchServer().Terms()
 	return t.Lease, t.Beat
@@ -49,11 +49,11 @@ func (l liveness) Changed() <-chan struct{} {
 	return l.ms.changed
 }
 
-// Recall ends a node's session, so that it calls again.
+// Recall closes a node's session, so that the node reconnects.
 func (l liveness) Recall(node string) { l.ms.dispatchServer().Recall(node) }
 
-// runGossip gossips as soon as the keys are known, for as long as this machine
-// is a member. When its address changes, it begins anew under the new one.
+// runGossip starts gossip once the keys are known, and restarts it whenever the
+// advertised address changes.
 func (ms *membership) runGossip(ctx context.Context) error {
 	keys, err := ms.gossipKeys(ctx)
 	if err != nil {
@@ -71,7 +71,7 @@ func (ms *membership) runGossip(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// gossipOnce gossips until ctx ends or others reach this machine elsewhere.
+// gossipOnce runs gossip until ctx ends or the advertised address changes.
 func (ms *membership) gossipOnce(ctx context.Context, keys [][]byte) error {
 	m := ms.record()
 	advertised := ms.advertised(m)
@@ -101,7 +101,7 @@ func (ms *membership) gossipOnce(ctx context.Context, keys [][]byte) error {
 	cancel()
 	watch.Wait()
 	if ctx.Err() != nil {
-		return ctx.Err() // close, after run, closes it
+		return ctx.Err() // membership.close closes g
 	}
 	ms.log.Info("this machine has another address", "before", advertised, "now", ms.advertised(ms.record()))
 	ms.mu.Lock()
@@ -111,13 +111,13 @@ func (ms *membership) gossipOnce(ctx context.Context, keys [][]byte) error {
 	return errors.Join(err, g.Close())
 }
 
-// addrPollInterval is between two looks at this machine's addresses.
+// addrPollInterval is how often the host's addresses are checked for changes.
 const addrPollInterval = 5 * time.Second
 
-// watchLeader looks for another leader when the one that this node has a session
-// with dies, as the others say. A machine that vanishes ends no session itself.
+// watchLeader makes the dispatch client look for a new leader when gossip declares
+// the current one dead. A machine that vanishes does not close its sessions.
 func (ms *membership) watchLeader(ctx context.Context, g *gossip.Gossip) {
-	var lastFailure time.Time // when the last one died: each death counts once
+	var lastFailure time.Time // so that each failure is handled once
 	for {
 		changed := g.Changed()
 		leader := ms.client.Leader()
@@ -133,7 +133,8 @@ func (ms *membership) watchLeader(ctx context.Context, g *gossip.Gossip) {
 	}
 }
 
-// gossipKeys waits for the keys: from the state on a manager, from the first view elsewhere.
+// gossipKeys waits for the gossip keys. A manager reads them from the state, a
+// worker from its first view.
 func (ms *membership) gossipKeys(ctx context.Context) ([][]byte, error) {
 	for {
 		seen := ms.n.Changed()
@@ -153,7 +154,7 @@ func (ms *membership) gossipKeys(ctx context.Context) ([][]byte, error) {
 	}
 }
 
-// gossipAddrs are the addresses of all others' gossip.
+// gossipAddrs returns the gossip addresses of the other nodes.
 func (ms *membership) gossipAddrs() []string {
 	var out []string
 	for _, p := range ms.peers() {
@@ -171,7 +172,7 @@ func (ms *membership) gossipAddrs() []string {
 	return out
 }
 
-// saveManagers keeps where the managers are, for the next start.
+// saveManagers stores the managers' addresses for the next start.
 func (ms *membership) saveManagers(v dispatch.View) error {
 	if g := ms.currentGossip(); g != nil {
 		g.Know(ms.gossipAddrs())

@@ -21,36 +21,38 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// membership is the time in which this machine belongs to one cluster under one ID.
+// membership holds everything that runs while this machine belongs to one cluster
+// under one node ID.
 type membership struct {
 	n         *Node
 	log       *slog.Logger
 	node      string // ID
 	cluster   string // ID
 	port      *port.Port
-	inventory inventory    // of the nodes, while this one leads
-	fetches   imageFetches // images that this node takes for others
+	inventory inventory    // covers all nodes while this one leads
+	fetches   imageFetches // image copies that the leader has requested
 
 	mu            sync.Mutex                     // guards what follows
-	client        *dispatch.Client               // set once, by openEpoch
+	client        *dispatch.Client               // set once, by openMembership
 	member        *memberRecord                  // nil: solo
 	manager       *cluster.Manager               // nil on a worker
-	server        *dispatch.Server               // of manager
+	server        *dispatch.Server               // belongs to manager
 	gossip        *gossip.Gossip                 // nil: solo
-	group         *errgroup.Group                // of run; nil while it does not run
-	ctx           context.Context                // of run
+	group         *errgroup.Group                // set by run; nil before
+	ctx           context.Context                // set by run
 	changed       chan struct{}                  // closed and replaced when manager or gossip change
-	listenError   string                         // why others cannot reach this machine; "": they can
-	attached      map[attachment]*stack.Endpoint // by containers without a task; nil: on its way
-	pendingDetach map[attachment]bool            // that no leader could be told of
-	facts         stack.Node                     // of its links and troubles, as it last said them
-	syncing       chan struct{}                  // closed when the leader has been told of all of them; nil: it is not being told
+	listenError   string                         // why the cluster port is not open; "" if it is
+	attached      map[attachment]*stack.Endpoint // standalone containers; nil value: request in flight
+	pendingDetach map[attachment]bool            // detachments that no leader has confirmed
+	facts         stack.Node                     // underlay facts and problems as last reported
+	syncing       chan struct{}                  // non-nil during an attachment sync; closed at its end
 
-	stopManager    context.CancelFunc // ends what goManage started; nil: nothing
-	managerStopped chan struct{}      // closed when that has ended
+	stopManager    context.CancelFunc // cancels what startManager started; may be nil
+	managerStopped chan struct{}      // closed when the manager has stopped
 }
 
-// openMembership opens what a machine needs as a member, or as a machine alone.
+// openMembership opens the port, the dispatch client and, on a manager, the state. A
+// nil record means solo.
 func (n *Node) openMembership(ctx context.Context, m *memberRecord) (_ *membership, err error) {
 	ms := &membership{n: n, log: n.log, member: m, changed: make(chan struct{}), attached: map[attachment]*stack.Endpoint{}, pendingDetach: map[attachment]bool{}}
 	defer func() {
@@ -67,7 +69,7 @@ func (n *Node) openMembership(ctx context.Context, m *memberRecord) (_ *membersh
 	}
 	ms.port = port.New(port.Config{Node: ms.node, Identity: n.id, Book: ms, Authorize: ms.authorize, Log: n.log.With("part", "port")})
 	ms.port.HandleHTTP(ms.handler())
-	leaving := m != nil && m.Leaving // all that is left to do is to forget
+	leaving := m != nil && m.Leaving // only the cleanup remains
 	if (m == nil || m.Role == stack.RoleManager) && !leaving {
 		if err := ms.openManager(ctx); err != nil {
 			return nil, err
@@ -84,7 +86,7 @@ func (n *Node) openMembership(ctx context.Context, m *memberRecord) (_ *membersh
 	ms.client = client
 	ms.mu.Unlock()
 	if m != nil && !leaving {
-		if err := ms.listen(); err != nil { // it goes on: the address may come back
+		if err := ms.listen(); err != nil { // not fatal: the address may come back
 			ms.log.Error("not reachable for other nodes", "error", err)
 		}
 	}
@@ -124,7 +126,7 @@ func (ms *membership) openManager(ctx context.Context) error {
 	return nil
 }
 
-// closeManager ends this node's part as a manager within the epoch.
+// closeManager stops the manager and leaves the rest of the membership running.
 func (ms *membership) closeManager() error {
 	ms.mu.Lock()
 	m, stop, stopped := ms.manager, ms.stopManager, ms.managerStopped
@@ -138,7 +140,7 @@ func (ms *membership) closeManager() error {
 	return m.Close()
 }
 
-// peerOf is the node at the other end of a connection of the port.
+// peerOf returns the node ID at the other end of a cluster port connection.
 func peerOf(c net.Conn) (string, bool) {
 	p, ok := c.(*port.Conn)
 	if !ok {
@@ -153,14 +155,14 @@ func (ms *membership) record() *memberRecord {
 	return ms.member
 }
 
-// currentManager is the manager; nil on a worker.
+// currentManager returns the manager, or nil on a worker.
 func (ms *membership) currentManager() *cluster.Manager {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	return ms.manager
 }
 
-// dispatchClient is the client of sessions; nil while the epoch opens.
+// dispatchClient returns the dispatch client, or nil while the membership opens.
 func (ms *membership) dispatchClient() *dispatch.Client {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -173,7 +175,7 @@ func (ms *membership) currentGossip() *gossip.Gossip {
 	return ms.gossip
 }
 
-// notify tells those who wait that there is a manager or gossip, or none any more.
+// notify wakes the goroutines that wait for the manager or gossip to start or stop.
 func (ms *membership) notify() {
 	ms.mu.Lock()
 	close(ms.changed)
@@ -181,7 +183,7 @@ func (ms *membership) notify() {
 	ms.mu.Unlock()
 }
 
-// run does this epoch's work until ctx ends.
+// run runs the membership's loops until ctx ends.
 func (ms *membership) run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	ms.mu.Lock()
@@ -211,7 +213,7 @@ func (ms *membership) run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// startManager starts a manager's work.
+// startManager runs m and its dispatch server in the membership's group.
 func (ms *membership) startManager(m *cluster.Manager) {
 	ctx, cancel := context.WithCancel(ms.ctx)
 	ended := make(chan struct{})
@@ -225,13 +227,13 @@ func (ms *membership) startManager(m *cluster.Manager) {
 		g.Go(func() error { return ms.serveSessions(ctx) })
 		err := g.Wait()
 		if ctx.Err() != nil && ms.ctx.Err() == nil && errors.Is(err, context.Canceled) {
-			return nil // demoted: the rest of the epoch goes on
+			return nil // demoted: the other loops keep running
 		}
 		return err
 	})
 }
 
-// startMemberLoops starts what only a member of a larger cluster has to do.
+// startMemberLoops starts the loops that a solo node does not need.
 func (ms *membership) startMemberLoops() {
 	ms.group.Go(func() error { return ms.maintainListener(ms.ctx) })
 	ms.group.Go(func() error { return ms.detectRemoval(ms.ctx) })
@@ -240,14 +242,14 @@ func (ms *membership) startMemberLoops() {
 	ms.group.Go(func() error { return ms.followView(ms.ctx) })
 }
 
-// dispatchServer is the server of sessions; nil on a worker.
+// dispatchServer returns the dispatch server, or nil on a worker.
 func (ms *membership) dispatchServer() *dispatch.Server {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	return ms.server
 }
 
-// serveSessions takes the calls of agents; a manager that does not lead tells them who does.
+// serveSessions accepts agent sessions. A follower redirects them to the leader.
 func (ms *membership) serveSessions(ctx context.Context) error {
 	s := ms.dispatchServer()
 	stop := context.AfterFunc(ctx, s.Stop)
@@ -263,7 +265,7 @@ func (ms *membership) dialSession(ctx context.Context, node string) (net.Conn, e
 	return ms.port.Dial(ctx, node, "h2")
 }
 
-// localLeader is this node's own manager while it leads.
+// localLeader returns the local manager's core while it leads, and nil otherwise.
 func (ms *membership) localLeader() dispatch.Core {
 	if m := ms.currentManager(); m != nil && m.Leading() {
 		return m.Core()
@@ -271,7 +273,8 @@ func (ms *membership) localLeader() dispatch.Core {
 	return nil
 }
 
-// leaderChanged is closed when this node may lead, or may not any more.
+// leaderChanged returns a channel that is closed when this node may have gained or
+// lost leadership.
 func (ms *membership) leaderChanged() <-chan struct{} {
 	if m := ms.currentManager(); m != nil {
 		return m.LeaderChanged()
@@ -281,7 +284,7 @@ func (ms *membership) leaderChanged() <-chan struct{} {
 	return ms.changed
 }
 
-// describe is what this node tells the leader.
+// describe builds the description that this node reports to the leader.
 func (ms *membership) describe() dispatch.Description {
 	d := dispatch.Description{Node: ms.n.cfg.Facts}
 	d.Node.ID, d.Node.Issuer = ms.node, ms.n.id.Issuer()
@@ -307,7 +310,7 @@ func (ms *membership) describe() dispatch.Description {
 	return d
 }
 
-// relayChanges tells the node's listeners of changes of the state and of the view.
+// relayChanges forwards changes of the state and the view to Node.Changed.
 func (ms *membership) relayChanges(ctx context.Context) error {
 	for {
 		ms.mu.Lock()
@@ -329,7 +332,7 @@ func (ms *membership) relayChanges(ctx context.Context) error {
 	}
 }
 
-// close closes what openEpoch and what came later opened; after run.
+// close releases gossip, the manager and the port. Call it after run has returned.
 func (ms *membership) close() error {
 	var errs []error
 	if g := ms.currentGossip(); g != nil {
@@ -347,9 +350,9 @@ func (ms *membership) close() error {
 // removeState removes the replicated state from this machine.
 func (ms *membership) removeState() error { return os.RemoveAll(ms.n.stateDir()) }
 
-// authorize lets nodes of this cluster in that are on its list; consensus is
-// among managers. A node that has no list yet, because it has just joined, lets
-// in whom the cluster has certified: it holds nothing that is worth having.
+// authorize admits the nodes on this cluster's node list, and only managers to Raft.
+// A node that has just joined has no list yet and admits any peer with a cluster
+// certificate; at that point it holds nothing of value.
 func (ms *membership) authorize(p identity.Peer, proto string) error {
 	if p.Cluster != ms.cluster {
 		return fmt.Errorf("node %s is of cluster %s, this one is %s", p.Node, p.Cluster, ms.cluster)
@@ -357,7 +360,7 @@ func (ms *membership) authorize(p identity.Peer, proto string) error {
 	role, known := ms.roleOf(p)
 	switch {
 	case proto == port.ProtoRaft && ms.isVoter(p.Node):
-		return nil // until its vote is taken, which may need its own: the list is ahead of consensus
+		return nil // a demoted voter may have to vote for its own removal
 	case !known:
 		return fmt.Errorf("node %s is not of this cluster", p.Node)
 	case proto == port.ProtoRaft && role != stack.RoleManager:
@@ -366,14 +369,14 @@ func (ms *membership) authorize(p identity.Peer, proto string) error {
 	return nil
 }
 
-// roleOf is what the list says of a node.
+// roleOf looks up a peer's role in the node list.
 func (ms *membership) roleOf(p identity.Peer) (stack.Role, bool) {
 	if m := ms.currentManager(); m != nil && m.Known() {
 		return m.RoleOf(p.Node)
 	}
 	c := ms.dispatchClient()
 	if c == nil {
-		return ms.presumedRole(p), true // opening
+		return ms.presumedRole(p), true // the membership is still opening
 	}
 	v := c.View()
 	if len(v.Nodes) == 0 {
@@ -383,15 +386,15 @@ func (ms *membership) roleOf(p identity.Peer) (stack.Role, bool) {
 	return n.Role, ok
 }
 
-// isVoter reports whether a node has a part in consensus, whatever its role is by now.
+// isVoter reports whether a node is a Raft voter, regardless of its current role.
 func (ms *membership) isVoter(node string) bool {
 	m := ms.currentManager()
 	return m != nil && m.Votes(node)
 }
 
-// presumedRole is a node's role while there is no list. Managers are those that
-// this node was told of when it got its papers: one that was demoted has its
-// certificate for a while, and must not be the first to fill an empty state.
+// presumedRole returns a peer's role while there is no node list. Only the managers
+// in the member record count as managers. A demoted node keeps its manager
+// certificate for a while, and must not be the one to fill an empty state.
 func (ms *membership) presumedRole(p identity.Peer) stack.Role {
 	m := ms.record()
 	if m != nil && len(m.Managers) > 0 && !slices.ContainsFunc(m.Managers, func(c managerAddr) bool { return c.ID == p.Node }) {

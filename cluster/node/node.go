@@ -21,47 +21,48 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Config of a Node.
+// Config configures a Node.
 type Config struct {
 	DataDir    string
-	Facts      stack.Node     // of this machine; ID, Role and the like are filled in
-	Manager    cluster.Config // of this machine while it is a manager: Subnets, Images, Volumes, Host
+	Facts      stack.Node     // describes this machine; the Node fills in ID, Role and the like
+	Manager    cluster.Config // used while this node is a manager: Subnets, Images, Volumes, Host
 	GossipPort int            // 0: DefaultGossipPort
 	Log        *slog.Logger
 
 	// Agent runs this machine's tasks until ctx ends.
 	Agent func(ctx context.Context, node, cluster string, source agent.Source) error
-	// Lease is the file that tells for how long containers of exclusive services
-	// may run (package lease); those who start them look at it.
+	// Lease is the path of the file that limits how long containers of exclusive
+	// services may run (see package lease).
 	Lease string
 	// Drop removes the containers of a cluster's tasks from this machine.
 	Drop func(ctx context.Context, cluster string) error
-	// Inventory tells which images (IDs, digests and names) and volumes this
-	// machine has, sorted. It is asked again after Refresh.
+	// Inventory lists the local images (IDs, digests and names) and volumes, sorted. It
+	// is called again after Refresh.
 	Inventory func() (images, volumes []string, err error)
-	// TakeImage brings an image that other nodes have to this machine.
+	// TakeImage fetches an image from other nodes.
 	TakeImage func(ctx context.Context, i cluster.StackImage) error
-	// Plain are the containers without a task that this machine has in networks
-	// which span nodes, by ID; nil: there are none, and never will be.
+	// Plain lists the IDs of the local standalone containers (those without a task) that
+	// are attached to overlay networks. Nil means that there will never be any.
 	Plain func() []string
-	// PortsTaken says which host ports processes of this machine have that are no
-	// containers, a sentence for each; nil: none.
+	// PortsTaken returns a message for each of the ports that a host process outside any
+	// container has bound. It may be nil.
 	PortsTaken func([]stack.Port) []string
-	// MTU of the link that has an address, in bytes; 0: none has it. Nil: not known.
+	// MTU returns the MTU in bytes of the link that has the address, or 0 if no link has
+	// it. It may be nil.
 	MTU func(netip.Addr) int
-	// Ranges are the addresses that this machine itself uses or has routes to,
-	// without those of its containers; nil: none.
+	// Ranges lists the prefixes that the host uses or has routes to, excluding container
+	// networks. It may be nil.
 	Ranges func() ([]netip.Prefix, error)
-	// Addrs are this machine's own addresses by which others may see it, without
-	// those of its containers' bridges; nil: not known.
+	// Addrs lists the host addresses that other nodes may see, excluding those of
+	// container bridges. It may be nil.
 	Addrs func() ([]netip.Addr, error)
-	// Problems stand in the way of containers' traffic; nil: there are none.
+	// Problems lists host settings that block container traffic. It may be nil.
 	Problems func() []string
-	// Ours tells the network interfaces that containers use; nil: none.
+	// Ours reports whether an interface belongs to a container network. It may be nil.
 	Ours func(name string) bool
 }
 
-// Node is this machine's part in a cluster.
+// Node runs this machine as a member of a cluster.
 type Node struct {
 	cfg  Config
 	log  *slog.Logger
@@ -69,23 +70,23 @@ type Node struct {
 	id   *identity.Store
 	ring *seal.Ring
 
-	transitionMu sync.Mutex      // held while the machine changes its place
-	transitions  chan transition // to Run
+	transitionMu sync.Mutex      // serialises Init, Join and Leave
+	transitions  chan transition // read by Run
 	linksChanged chan struct{}   // capacity 1: links, addresses or routes have changed
 
 	mu         sync.Mutex // guards what follows
 	membership *membership
-	handler    http.Handler  // for the other nodes' requests; nil: none but the cluster's own
-	changed    chan struct{} // closed and replaced when the epoch's state or view changes
+	handler    http.Handler  // serves routes that this package does not know; may be nil
+	changed    chan struct{} // closed and replaced when the state or the view changes
 }
 
-// transition is what happens between two epochs. It opens the next one.
+// transition is the work between two memberships. Its do function opens the next one.
 type transition struct {
 	do   func(ctx context.Context) error
 	done chan error
 }
 
-// Open reads what this machine is and opens its part. Nothing runs before Run.
+// Open loads the node's identity and opens its membership. Nothing runs before Run.
 func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -112,7 +113,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	return n, n.startMembership(ctx, m)
 }
 
-// startMembership opens an epoch.
+// startMembership opens the membership that m describes and makes it current.
 func (n *Node) startMembership(ctx context.Context, m *memberRecord) error {
 	if err := n.removeStaleFiles(m); err != nil {
 		return err
@@ -128,12 +129,12 @@ func (n *Node) startMembership(ctx context.Context, m *memberRecord) error {
 	return nil
 }
 
-// removeStaleFiles removes what m is not to have. Changes of a machine's place take several
-// files, and may be cut off between any two.
+// removeStaleFiles deletes files that contradict m. A join, leave or demotion
+// changes several files, and a crash can interrupt it between any two.
 func (n *Node) removeStaleFiles(m *memberRecord) error {
 	switch {
 	case m == nil:
-		if _, certified := n.id.Self(); certified { // of a cluster that this machine had not entered yet
+		if _, certified := n.id.Self(); certified { // left by an unfinished join
 			return n.id.Clear()
 		}
 	case m.Entering:
@@ -154,24 +155,24 @@ func (n *Node) stateDir() string { return filepath.Join(n.cfg.DataDir, "cluster"
 // Close closes what Open opened, after Run has returned.
 func (n *Node) Close() error { return n.current().close() }
 
-// current is the present epoch.
+// current returns the current membership.
 func (n *Node) current() *membership {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.membership
 }
 
-// Manager is this machine's copy of the replicated state; nil on a worker.
+// Manager returns the local manager, or nil on a worker.
 func (n *Node) Manager() *cluster.Manager { return n.current().currentManager() }
 
-// Serve sets what answers the other nodes' requests.
+// Serve sets the handler for requests from other nodes.
 func (n *Node) Serve(h http.Handler) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.handler = h
 }
 
-// Changed is closed at the next change of what this machine knows of the cluster.
+// Changed returns a channel that is closed when the state or the view next changes.
 func (n *Node) Changed() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -185,7 +186,7 @@ func (n *Node) notify() {
 	n.changed = make(chan struct{})
 }
 
-// Run does this machine's part until ctx ends. A leader hands over before.
+// Run runs the node until ctx ends. A leader transfers leadership before Run returns.
 func (n *Node) Run(ctx context.Context) error {
 	if ms := n.current(); ms.record() != nil && ms.record().Leaving {
 		if err := ms.depart(ctx, true); err != nil {
@@ -210,7 +211,8 @@ func (n *Node) Run(ctx context.Context) error {
 
 var errNoMembership = errors.New("this node can be neither what it was nor what it was to be; the log says why")
 
-// applyTransition does a transition. When it fails and no epoch was opened, the one before is opened again.
+// applyTransition closes the current membership and calls do. If do opens no new
+// membership, applyTransition reopens the one on disk.
 func (n *Node) applyTransition(ctx context.Context, do func(context.Context) error) error {
 	old := n.current()
 	if err := old.close(); err != nil {
@@ -230,7 +232,7 @@ func (n *Node) applyTransition(ctx context.Context, do func(context.Context) err
 	return errors.Join(err, readErr)
 }
 
-// runMembership runs an epoch until ctx ends, it fails, or a transition is asked for.
+// runMembership runs ms until ctx ends, ms fails, or a transition is requested.
 func (n *Node) runMembership(ctx context.Context, ms *membership) (*transition, error) {
 	inner, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -241,7 +243,7 @@ func (n *Node) runMembership(ctx context.Context, ms *membership) (*transition, 
 		return nil, err
 	case t := <-n.transitions:
 		cancel()
-		n.logStopError(<-ended) // the transition begins when nothing of the epoch runs any more
+		n.logStopError(<-ended) // the membership must have stopped before the transition starts
 		return &t, nil
 	case <-ctx.Done():
 		ms.handOver()
@@ -251,15 +253,15 @@ func (n *Node) runMembership(ctx context.Context, ms *membership) (*transition, 
 	}
 }
 
-// logStopError tells what an epoch ended with that was told to end: nobody else learns of it.
+// logStopError logs the error of a cancelled membership, which no caller receives.
 func (n *Node) logStopError(err error) {
 	if err != nil && !errors.Is(err, context.Canceled) {
 		n.log.Warn("this node's work did not end as it should", "error", err)
 	}
 }
 
-// handOver lets another manager lead before this one ends, so that nobody has to
-// find out that it has.
+// handOver transfers leadership before shutdown, so that the other managers need not
+// wait for an election timeout.
 func (ms *membership) handOver() {
 	m := ms.currentManager()
 	if m == nil || !m.Leading() || len(ms.managers()) == 1 {
@@ -272,9 +274,8 @@ func (ms *membership) handOver() {
 	}
 }
 
-// Withdraw makes this machine dead to the others, after Run has ended: they
-// replace its tasks at once instead of waiting for a word. What it knows can
-// still be read.
+// Withdraw leaves gossip after Run has returned, so that the cluster replaces this
+// node's tasks at once instead of after a timeout. The node can still be read.
 func (n *Node) Withdraw() error {
 	if g := n.current().currentGossip(); g != nil {
 		return g.Close()
@@ -282,10 +283,10 @@ func (n *Node) Withdraw() error {
 	return nil
 }
 
-// handOverTimeout bounds what a daemon that ends does for the others.
+// handOverTimeout bounds the leadership transfer at shutdown.
 const handOverTimeout = 3 * time.Second
 
-// requestTransition asks Run for a transition and waits until it is over.
+// requestTransition passes a transition to Run and waits for its result.
 func (n *Node) requestTransition(ctx context.Context, do func(context.Context) error) error {
 	t := transition{do: do, done: make(chan error, 1)}
 	select {
@@ -296,5 +297,5 @@ func (n *Node) requestTransition(ctx context.Context, do func(context.Context) e
 	}
 }
 
-// requestTimeout bounds a question to another node.
+// requestTimeout bounds one request to another node.
 const requestTimeout = 10 * time.Second

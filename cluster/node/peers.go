@@ -11,8 +11,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Addr is where a node listens: as it gossips itself, as the state has it, or
-// where it was when this node last heard of it.
+// Addr returns a node's cluster address. It tries gossip, then the state, then the
+// saved list of managers.
 func (ms *membership) Addr(node string) (string, error) {
 	if g := ms.currentGossip(); g != nil {
 		if m, ok := g.Member(node); ok && m.Meta.Addr != "" {
@@ -34,8 +34,8 @@ func (ms *membership) Addr(node string) (string, error) {
 	return "", fmt.Errorf("the address of node %s is not known", node)
 }
 
-// Others are further addresses of a node: what one node gossips must not keep
-// the others from meeting where the state says that they are.
+// Others returns a node's fallback addresses, so that wrong gossip cannot keep nodes
+// from reaching the address in the state.
 func (ms *membership) Others(node string) (out []string) {
 	first, err := ms.Addr(node)
 	if err != nil {
@@ -61,7 +61,7 @@ func (ms *membership) Others(node string) (out []string) {
 	return out
 }
 
-// peers are all other nodes, as far as this one knows.
+// peers returns all other known nodes.
 func (ms *membership) peers() []cluster.Peer {
 	if m := ms.currentManager(); m != nil && m.Known() {
 		return m.Peers()
@@ -79,10 +79,9 @@ func (ms *membership) peers() []cluster.Peer {
 	return out
 }
 
-// observedPeers are the peers for those who ask them something on a person's behalf.
-// While nobody leads, or this node is cut off from who does, nobody tells it who
-// is down: then it goes by the gossip that reaches it, so that on the smaller
-// side of a partition no command waits for the nodes of the other.
+// observedPeers returns the peers for requests made on a user's behalf. Without a
+// leader nobody marks nodes as down, so it then uses gossip. This keeps commands on
+// the minority side of a partition from waiting for the other side.
 func (ms *membership) observedPeers() []cluster.Peer {
 	peers, g := ms.peers(), ms.currentGossip()
 	if g == nil || ms.leader() != "" {
@@ -94,7 +93,7 @@ func (ms *membership) observedPeers() []cluster.Peer {
 	})
 }
 
-// markDown takes peers for down that are dead.
+// markDown sets Down on the peers for which dead is true.
 func markDown(peers []cluster.Peer, dead func(node string) bool) []cluster.Peer {
 	for i := range peers {
 		peers[i].Down = peers[i].Down || dead(peers[i].ID)
@@ -102,7 +101,7 @@ func markDown(peers []cluster.Peer, dead func(node string) bool) []cluster.Peer 
 	return peers
 }
 
-// managers are the IDs of all managers that this node has heard of, itself among them.
+// managers returns the IDs of all known managers, including this node if it is one.
 func (ms *membership) managers() []string {
 	ids := map[string]bool{}
 	for _, p := range ms.peers() {
@@ -121,8 +120,8 @@ func (ms *membership) managers() []string {
 	return slices.Sorted(maps.Keys(ids))
 }
 
-// advertised is the address that others are told. An address that a person gave
-// holds for as long as this machine has it.
+// advertised returns the address that other nodes should dial. An address that the
+// user gave applies as long as the host still has it.
 func (ms *membership) advertised(m *memberRecord) string {
 	if m.Advertise != "" {
 		if at, err := resolve(m.Advertise); err == nil && (!m.Own || isLocalAddr(hostOf(at))) {

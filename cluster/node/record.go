@@ -11,24 +11,25 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// memberRecord is what this machine must know of its cluster before it can ask anybody.
+// memberRecord is the content of member.json: the facts that a node needs before it
+// can contact its cluster.
 type memberRecord struct {
 	Cluster   string        `json:"cluster"`
 	Node      string        `json:"node"`
 	Role      stack.Role    `json:"role"`
 	Listen    string        `json:"listen"`              // host:port of the cluster port; the host may be an interface's name
-	Advertise string        `json:"advertise,omitempty"` // host:port that others are told, likewise
+	Advertise string        `json:"advertise,omitempty"` // host:port that other nodes dial, in the same form
 	Own       bool          `json:"own,omitempty"`       // Advertise was an address of this machine when it was given
 	DataPath  string        `json:"dataPath,omitempty"`  // address or interface of traffic between containers; "": that of Advertise
 	Gossip    string        `json:"gossip"`              // host:port that it gossips on; the host is that of Listen
-	Managers  []managerAddr `json:"managers,omitempty"`  // as last heard
-	Entering  bool          `json:"entering,omitempty"`  // what the machine was before is to go first
-	Leaving   bool          `json:"leaving,omitempty"`   // nothing of this cluster is to stay
+	Managers  []managerAddr `json:"managers,omitempty"`  // last known addresses
+	Entering  bool          `json:"entering,omitempty"`  // a join must still delete the solo state
+	Leaving   bool          `json:"leaving,omitempty"`   // a leave must still delete the cluster's data
 	Removed   bool          `json:"removed,omitempty"`   // the cluster has removed this node
-	Force     bool          `json:"force,omitempty"`     // the other managers are lost: go on alone
+	Force     bool          `json:"force,omitempty"`     // recover from a lost quorum as the only manager
 }
 
-// managerAddr is where a node was last.
+// managerAddr is the last known address of a manager.
 type managerAddr struct {
 	ID     string `json:"id"`
 	Addr   string `json:"addr"`
@@ -52,7 +53,7 @@ func readMember(dir string) (*memberRecord, error) {
 	return &m, nil
 }
 
-// writeMember replaces the file in one step.
+// writeMember replaces member.json atomically.
 func writeMember(dir string, m *memberRecord) error {
 	data, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {

@@ -5,12 +5,12 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// removalFilter is what the agent sees of its tasks: none once the cluster has
-// removed this node, as they run elsewhere then.
+// removalFilter hides all tasks from the agent once the cluster has removed this
+// node, because they then run elsewhere.
 type removalFilter struct {
 	agent.Source
 	ms      *membership
-	pending <-chan struct{} // of Source, that has not been closed yet; of the agent's goroutine
+	pending <-chan struct{} // Source's last channel; only the agent's goroutine uses it
 }
 
 func (f *removalFilter) Assignments(node string) []stack.Assignment {
@@ -20,13 +20,13 @@ func (f *removalFilter) Assignments(node string) []stack.Assignment {
 	return f.Source.Assignments(node)
 }
 
-// Changed is closed when Assignments may answer otherwise.
+// Changed returns a channel that is closed when Assignments may have changed.
 func (f *removalFilter) Changed() <-chan struct{} {
 	f.ms.mu.Lock()
 	partsChanged, ctx := f.ms.changed, f.ms.ctx
 	f.ms.mu.Unlock()
 	select {
-	case <-f.pending: // it is over
+	case <-f.pending: // already closed
 		f.pending = nil
 	default:
 	}

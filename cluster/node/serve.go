@@ -14,33 +14,33 @@ import (
 	"github.com/dhow-project/dhow/runtime"
 )
 
-// What nodes ask of the manager that leads, beside sessions.
+// The leader's routes for certificate renewal and for leaving.
 const (
 	renewPath  = "/cluster/v1/renew"
 	departPath = "/cluster/v1/depart"
 )
 
-// maxBodySize bounds what another node may send, bytes.
+// maxBodySize bounds a request or response from another node, in bytes.
 const maxBodySize = 1 << 20
 
-// errorResponse is the body of an answer that is none.
+// errorResponse is the body of a failed request.
 type errorResponse struct {
 	Message string `json:"message"`
-	Leader  string `json:"leader,omitempty"` // whom to ask instead
-	Addr    string `json:"addr,omitempty"`   // of the leader
+	Leader  string `json:"leader,omitempty"` // the node to retry on
+	Addr    string `json:"addr,omitempty"`   // the leader's address
 }
 
-// renewRequest is a node's request for new papers.
+// renewRequest asks for a new certificate.
 type renewRequest struct {
 	CSR []byte `json:"csr"` // PEM
 }
 
-// handler answers the other nodes.
+// handler routes the requests of other nodes.
 func (ms *membership) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+port.RootPath, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/x-pem-file")
-		w.Write(ms.n.id.Roots()) //nolint:errcheck // who asked has gone
+		w.Write(ms.n.id.Roots()) //nolint:errcheck // the client has disconnected
 	})
 	mux.HandleFunc("POST "+port.JoinPath, func(w http.ResponseWriter, r *http.Request) {
 		serveAsLeader(ms, w, r, func(ctx context.Context, m *cluster.Manager, resp cluster.Admission) (cluster.Papers, error) {
@@ -93,8 +93,8 @@ func (ms *membership) handler() http.Handler {
 	return mux
 }
 
-// serveAsLeader reads a question, lets the manager that leads answer it, and says who
-// leads when it is not this one.
+// serveAsLeader decodes a request and passes it to do if this node leads. Otherwise
+// it redirects the client to the leader.
 func serveAsLeader[Q, A any](ms *membership, w http.ResponseWriter, r *http.Request, do func(context.Context, *cluster.Manager, Q) (A, error)) {
 	var req Q
 	if !readRequest(w, r, &req) {
@@ -120,7 +120,7 @@ func serveAsLeader[Q, A any](ms *membership, w http.ResponseWriter, r *http.Requ
 	}
 }
 
-// readRequest reads what is asked; false: it is refused.
+// readRequest decodes the body into req. On failure it responds and returns false.
 func readRequest(w http.ResponseWriter, r *http.Request, req any) bool {
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBodySize)).Decode(req); err != nil {
 		writeError(w, http.StatusBadRequest, errorResponse{Message: "read the question: " + err.Error()})
@@ -131,14 +131,14 @@ func readRequest(w http.ResponseWriter, r *http.Request, req any) bool {
 
 func writeResponse(w http.ResponseWriter, resp any) {
 	w.Header().Set("Content-Type", "application/json")
-	json.NewEncoder(w).Encode(resp) //nolint:errcheck // who asked has gone
+	json.NewEncoder(w).Encode(resp) //nolint:errcheck // the client has disconnected
 }
 
 func (ms *membership) redirectToLeader(w http.ResponseWriter, m *cluster.Manager) {
 	ref := errorResponse{Message: "there is no leader at the moment", Leader: m.Leader()}
 	if ref.Leader != "" {
 		ref.Message = "this manager does not lead"
-		ref.Addr, _ = ms.Addr(ref.Leader) // "": the other looks for itself
+		ref.Addr, _ = ms.Addr(ref.Leader) // if unknown, the client looks it up
 	}
 	writeError(w, http.StatusMisdirectedRequest, ref)
 }
@@ -146,7 +146,7 @@ func (ms *membership) redirectToLeader(w http.ResponseWriter, m *cluster.Manager
 func writeError(w http.ResponseWriter, code int, r errorResponse) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	json.NewEncoder(w).Encode(r) //nolint:errcheck // who asked has gone
+	json.NewEncoder(w).Encode(r) //nolint:errcheck // the client has disconnected
 }
 
 // status is the HTTP status of an error; sentinel is its inverse.
@@ -180,12 +180,12 @@ func sentinel(code int) error {
 	return runtime.ErrUnavailable
 }
 
-// redirectError is who leads instead.
+// redirectError names the leader that a request should go to.
 type redirectError struct{ errorResponse }
 
 func (m *redirectError) Error() string { return m.Message }
 
-// post asks one question of one node.
+// post sends one JSON request and decodes the response.
 func post(ctx context.Context, c *http.Client, url string, req, resp any) error {
 	body, err := json.Marshal(req)
 	if err != nil {
@@ -218,16 +218,16 @@ func post(ctx context.Context, c *http.Client, url string, req, resp any) error 
 	return &statusError{res.StatusCode, ref.Message}
 }
 
-// statusError is what a node says instead of an answer.
+// statusError is an error response from another node.
 type statusError struct {
-	code int // of HTTP
+	code int // HTTP status
 	text string
 }
 
 func (d *statusError) Error() string { return sentinel(d.code).Error() + ": " + d.text }
 func (d *statusError) Unwrap() error { return sentinel(d.code) }
 
-// callLeader asks the manager that leads, wherever it is, until it answers or ctx ends.
+// callLeader retries a request until the leader answers or ctx ends.
 func (ms *membership) callLeader(ctx context.Context, path string, req, resp any) error {
 	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
 		err := ms.callLeaderOnce(ctx, path, req, resp)
@@ -242,12 +242,12 @@ func (ms *membership) callLeader(ctx context.Context, path string, req, resp any
 	}
 }
 
-// isPermanent reports whether asking again would be answered in the same way.
+// isPermanent reports whether a retry would fail in the same way.
 func isPermanent(err error) bool {
 	return errors.Is(err, runtime.ErrInvalid) || errors.Is(err, runtime.ErrForbidden) || errors.Is(err, runtime.ErrConflict)
 }
 
-// callLeaderOnce asks the leader if it is known, else each manager in turn.
+// callLeaderOnce tries the known leader, then each manager, following redirects.
 func (ms *membership) callLeaderOnce(ctx context.Context, path string, req, resp any) error {
 	last := runtime.ErrUnavailable
 	next, tried := ms.leader(), map[string]bool{}
@@ -269,7 +269,7 @@ func (ms *membership) callLeaderOnce(ctx context.Context, path string, req, resp
 	return last
 }
 
-// leader is the node that leads, as far as this one knows; "" when it does not.
+// leader returns the ID of the leader, or "" if it is unknown.
 func (ms *membership) leader() string {
 	if m := ms.currentManager(); m != nil {
 		return m.Leader()

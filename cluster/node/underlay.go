@@ -14,8 +14,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// dataPath checks what a person gave for traffic between containers: an address
-// or the name of an interface. The name stays: its address may be another one tomorrow.
+// dataPath validates --data-path-addr, an address or an interface name. It does not
+// resolve an interface name, whose address may change.
 func dataPath(s string) (string, error) {
 	if s == "" {
 		return "", nil
@@ -32,7 +32,7 @@ func dataPath(s string) (string, error) {
 	return s, nil
 }
 
-// dataAddr is where other nodes send containers' traffic; "": not known now.
+// dataAddr returns this node's address for overlay traffic, or "" if it has none now.
 func (ms *membership) dataAddr(m *memberRecord) string {
 	switch a, err := netip.ParseAddr(m.DataPath); {
 	case m.DataPath != "" && err == nil:
@@ -48,11 +48,10 @@ func (ms *membership) dataAddr(m *memberRecord) string {
 	return a.Unmap().WithZone("").String()
 }
 
-// maxRanges is how many ranges a node tells: the widest ones.
+// maxRanges bounds the ranges that a node reports. The widest are kept.
 const maxRanges = 512
 
-// fillUnderlay fills in how containers' traffic reaches this machine, and which
-// addresses it has for itself.
+// fillUnderlay sets n's data path address and MTU, and the host's ranges and addresses.
 func (ms *membership) fillUnderlay(n *stack.Node, m *memberRecord) {
 	if m != nil {
 		n.DataAddr = ms.dataAddr(m)
@@ -70,11 +69,11 @@ func (ms *membership) fillUnderlay(n *stack.Node, m *memberRecord) {
 	n.Addrs = ms.ownAddrs()
 }
 
-// maxAddrs is how many addresses of its own a node tells.
+// maxAddrs bounds the host addresses that a node reports.
 const maxAddrs = 64
 
-// ownAddrs are the addresses of this machine, in order. What cannot be read is
-// missing, and looked at again with the next change.
+// ownAddrs returns the host's addresses, sorted. After a read error the list is
+// incomplete until the next change.
 func (ms *membership) ownAddrs() []string {
 	if ms.n.cfg.Addrs == nil {
 		return nil
@@ -92,7 +91,7 @@ func (ms *membership) ownAddrs() []string {
 	return out
 }
 
-// fillFacts is underlay for what this node says of itself, with its troubles.
+// fillFacts sets n's underlay facts and problems.
 func (ms *membership) fillFacts(n *stack.Node) {
 	ms.fillUnderlay(n, ms.record())
 	if ms.n.cfg.Problems != nil {
@@ -100,13 +99,13 @@ func (ms *membership) fillFacts(n *stack.Node) {
 	}
 }
 
-// Bounds of what a node says of its troubles; managers refuse more.
+// Limits on the problems that a node reports. Managers reject more.
 const (
 	maxProblems = 32
 	maxProblem  = 1000 // bytes
 )
 
-// sanitizeProblems makes lines of troubles, in an order of their own.
+// sanitizeProblems makes each problem one printable line, and sorts and bounds the list.
 func sanitizeProblems(list []string) []string {
 	var out []string
 	for _, s := range list {
@@ -126,8 +125,8 @@ func sanitizeProblems(list []string) []string {
 	return out[:min(len(out), maxProblems)]
 }
 
-// widestRanges leaves out ranges that are within others, and the narrowest where
-// there are too many; the rest is in order.
+// widestRanges drops ranges that others contain, keeps the widest of the rest up to
+// the limit, and sorts them.
 func widestRanges(list []netip.Prefix) []string {
 	list = slices.Clone(list)
 	slices.SortFunc(list, func(a, b netip.Prefix) int {
@@ -150,22 +149,20 @@ func widestRanges(list []netip.Prefix) []string {
 	return out
 }
 
-// factsPollInterval is between two looks at what this machine says of its links when
-// nothing said that they have changed.
+// factsPollInterval is how often the facts are checked without a change notification.
 const factsPollInterval = time.Minute
 
-// factsDebounce is between a change of the links and the look at them.
+// factsDebounce is the delay between a change notification and the check.
 const factsDebounce = 500 * time.Millisecond
 
-// reportFacts tells the leader when this machine's links, routes or troubles are
-// others than it was told.
+// reportFacts updates the leader when the host's links, routes or problems change.
 func (ms *membership) reportFacts(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-ms.n.linksChanged:
-			if !sleep(ctx, factsDebounce) { // they come in bursts
+			if !sleep(ctx, factsDebounce) { // changes come in bursts
 				return ctx.Err()
 			}
 		case <-time.After(factsPollInterval):
@@ -189,7 +186,7 @@ func sameFacts(a, b *stack.Node) bool {
 	return a.DataAddr == b.DataAddr && a.MTU == b.MTU && slices.Equal(a.Ranges, b.Ranges) && slices.Equal(a.Addrs, b.Addrs) && slices.Equal(a.Problems, b.Problems)
 }
 
-// Moved says that links, addresses, routes or the firewall of this machine have changed.
+// Moved notifies the node that the host's links, addresses, routes or firewall changed.
 func (n *Node) Moved() {
 	select {
 	case n.linksChanged <- struct{}{}:
