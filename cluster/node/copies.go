@@ -242,7 +242,8 @@ func (ms *membership) fetchImage(i cluster.StackImage) fetchStatus {
 		err := ms.n.cfg.TakeImage(ctx, i)
 		ms.fetches.mu.Lock()
 		defer ms.fetches.mu.Unlock()
-		if t.Has = err == nil; err != nil {
+		t.Has = err == nil
+		if err != nil {
 			t.Failed = err.Error()
 		}
 		return nil

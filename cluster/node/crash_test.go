@@ -118,9 +118,9 @@ func TestKilledWhileLeaving(t *testing.T) {
 	for what, forget := range map[string][]string{
 		"nothing gone":           nil,
 		"state gone":             {"cluster"},
-		"state and papers gone":  {"cluster", "node/node.pem"},
+		"state and certificate gone":  {"cluster", "node/node.pem"},
 		"all but the last gone":  {"cluster", "node/node.pem", "node/seal.json", "node/assignments.json"},
-		"papers gone, state not": {"node/node.pem"},
+		"certificate gone, state not": {"node/node.pem"},
 	} {
 		for _, role := range []stack.Role{stack.RoleManager, stack.RoleWorker} {
 			t.Run(what+" "+string(role), func(t *testing.T) {

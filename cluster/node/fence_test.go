@@ -158,7 +158,8 @@ func TestALeaseThatComesWhileTheTasksAreRead(t *testing.T) {
 	x := newFenceFixture(t, false, tasks(true))
 	reads := 0
 	x.session.asked = func() {
-		if reads++; reads == 1 { // the list was read; then it changes, and the lease comes
+		reads++
+		if reads == 1 { // the list was read; then it changes, and the lease comes
 			defer func() {
 				x.session.from, x.session.until = x.mono, x.mono.Add(firstLease)
 			}()

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/dhow-project/dhow/cluster/identity"
 	"github.com/dhow-project/dhow/cluster/port"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
@@ -64,10 +63,4 @@ func (ms *membership) handlePorts(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	writeResponse(w, portsResponse{ms.portsTaken(req.Ports)})
-}
-
-// isManager reports whether a peer is a manager, as far as this node knows.
-func (ms *membership) isManager(p identity.Peer) bool {
-	role, known := ms.roleOf(p)
-	return known && role == stack.RoleManager
 }

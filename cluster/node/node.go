@@ -299,3 +299,12 @@ func (n *Node) requestTransition(ctx context.Context, do func(context.Context) e
 
 // requestTimeout bounds one request to another node.
 const requestTimeout = 10 * time.Second
+
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}

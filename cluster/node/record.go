@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
+	"github.com/dhow-project/dhow/cluster/dispatch"
 	"github.com/dhow-project/dhow/internal/durable"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -63,3 +65,40 @@ func writeMember(dir string, m *memberRecord) error {
 }
 
 func removeMember(dir string) error { return durable.Remove(filepath.Join(dir, "member.json")) }
+
+// updateRecord applies change and rewrites member.json if the record differs.
+func (ms *membership) updateRecord(change func(*memberRecord)) error {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	m := *ms.member
+	change(&m)
+	if m.equal(ms.member) {
+		return nil
+	}
+	if err := writeMember(ms.n.dir, &m); err != nil {
+		return err
+	}
+	ms.member = &m
+	return nil
+}
+
+func (m *memberRecord) equal(o *memberRecord) bool {
+	a, b := *m, *o
+	a.Managers, b.Managers = nil, nil
+	return slices.Equal(m.Managers, o.Managers) && fmt.Sprint(a) == fmt.Sprint(b)
+}
+
+// saveManagers stores the managers' addresses for the next start.
+func (ms *membership) saveManagers(v dispatch.View) error {
+	if g := ms.currentGossip(); g != nil {
+		g.Know(ms.gossipAddrs())
+	}
+	return ms.updateRecord(func(m *memberRecord) {
+		m.Managers = nil
+		for _, n := range v.Nodes {
+			if n.Role == stack.RoleManager {
+				m.Managers = append(m.Managers, managerAddr{ID: n.ID, Addr: n.Addr, Gossip: n.Gossip})
+			}
+		}
+	})
+}

@@ -1,6 +1,9 @@
 package node
 
 import (
+	"context"
+
+	"github.com/dhow-project/dhow/cluster/port"
 	"github.com/dhow-project/dhow/runtime/agent"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -43,4 +46,50 @@ func (f *removalFilter) Changed() <-chan struct{} {
 		}
 	}()
 	return out
+}
+
+// membershipStatus tells a node whether it still belongs to the cluster.
+type membershipStatus struct {
+	Member bool `json:"member"`
+}
+
+// detectRemoval asks the leader, while there is no session, whether this node is
+// still a member. A node that was removed while offline cannot find out otherwise.
+func (ms *membership) detectRemoval(ctx context.Context) error {
+	wait := retryInterval / 2
+	for {
+		if !sleep(ctx, wait) {
+			return ctx.Err()
+		}
+		wait = retryInterval
+		if ms.client.Leader() != "" || ms.localLeader() != nil {
+			ms.setRemoved(false)
+			continue
+		}
+		limited, cancel := context.WithTimeout(ctx, requestTimeout)
+		var st membershipStatus
+		err := ms.callLeaderOnce(limited, port.StandingPath, struct{}{}, &st)
+		cancel()
+		if err != nil {
+			continue // no leader answered
+		}
+		if st.Member {
+			wait = requestTimeout
+		}
+		ms.setRemoved(!st.Member)
+	}
+}
+
+// setRemoved stores whether the cluster has removed this node, and wakes the agent.
+func (ms *membership) setRemoved(yes bool) {
+	if ms.record().Removed == yes {
+		return
+	}
+	if err := ms.updateRecord(func(m *memberRecord) { m.Removed = yes }); err != nil {
+		ms.log.Error("remember whether this node was removed", "error", err)
+		return
+	}
+	ms.log.Warn("standing in the cluster", "removed", yes)
+	ms.notify()
+	ms.n.notify()
 }
