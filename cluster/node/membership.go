@@ -65,7 +65,7 @@ func (n *Node) openMembership(ctx context.Context, m *memberRecord) (_ *membersh
 	} else {
 		ms.node, ms.cluster = m.Node, m.Cluster
 	}
-	ms.port = port.New(port.Config{Node: ms.node, Identity: n.id, Book: ms, Authorize: ms.authorize, Log: n.log.With("part", "port")})
+	ms.port = port.New(port.Config{Node: ms.node, Identity: n.id, Resolver: ms, Authorize: ms.authorize, Log: n.log.With("part", "port")})
 	ms.port.HandleHTTP(ms.handler())
 	leaving := m != nil && m.Leaving // only the cleanup remains
 	if (m == nil || m.Role == stack.RoleManager) && !leaving {

@@ -68,7 +68,7 @@ func (ms *membership) detectRemoval(ctx context.Context) error {
 		}
 		limited, cancel := context.WithTimeout(ctx, requestTimeout)
 		var st membershipStatus
-		err := ms.callLeaderOnce(limited, port.StandingPath, struct{}{}, &st)
+		err := ms.callLeaderOnce(limited, port.MembershipPath, struct{}{}, &st)
 		cancel()
 		if err != nil {
 			continue // no leader answered

@@ -59,7 +59,7 @@ func (ms *membership) handler() http.Handler {
 			return struct{}{}, m.Depart(ctx, p.Node)
 		})
 	})
-	mux.HandleFunc("POST "+port.StandingPath, func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc("POST "+port.MembershipPath, func(w http.ResponseWriter, r *http.Request) {
 		serveAsLeader(ms, w, r, func(ctx context.Context, m *cluster.Manager, _ struct{}) (membershipStatus, error) {
 			if err := m.Verify(ctx); err != nil {
 				return membershipStatus{}, err

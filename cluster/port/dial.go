@@ -33,10 +33,10 @@ func (p *Port) Dial(ctx context.Context, node, proto string) (net.Conn, error) {
 }
 
 func (p *Port) dialPeer(ctx context.Context, node, proto string) (*Conn, error) {
-	if _, ok := p.certified(); !ok || p.cfg.Book == nil {
+	if _, ok := p.certified(); !ok || p.cfg.Resolver == nil {
 		return nil, identity.ErrNoCertificate
 	}
-	addr, err := p.cfg.Book.Addr(node)
+	addr, err := p.cfg.Resolver.Addr(node)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func (p *Port) dialPeer(ctx context.Context, node, proto string) (*Conn, error) 
 	}
 	defer leave()
 	addrs := []string{addr}
-	if b, ok := p.cfg.Book.(interface{ Others(node string) []string }); ok {
+	if b, ok := p.cfg.Resolver.(interface{ Others(node string) []string }); ok {
 		addrs = append(addrs, b.Others(node)...)
 	}
 	var errs []error

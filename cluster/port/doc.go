@@ -6,7 +6,7 @@
 //	h2          -> GRPC()  a net.Listener for agent sessions
 //	http/1.1    -> HandleHTTP(handler)
 //
-// Nodes dial each other by node ID; the Book knows addresses. Dialing one's own
+// Nodes dial each other by node ID; the Resolver knows addresses. Dialing one's own
 // ID is a pair of connected sockets inside this process, so that a node alone
 // runs the same code without listener and without certificate.
 //

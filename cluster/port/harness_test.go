@@ -111,7 +111,7 @@ func (w *world) add(id string, role stack.Role, edit ...func(*Config)) *node {
 	}
 	n := &node{id: id, role: role, store: store, w: w}
 	n.renew(90*24*time.Hour, time.Now())
-	cfg := Config{Node: id, Identity: store, Book: w, Authorize: w.authorize}
+	cfg := Config{Node: id, Identity: store, Resolver: w, Authorize: w.authorize}
 	for _, e := range edit {
 		e(&cfg)
 	}

@@ -28,9 +28,9 @@ const (
 const (
 	RootPath = "/cluster/v1/root" // GET
 	JoinPath = "/cluster/v1/join" // POST
-	// StandingPath answers any node with a certificate of the cluster, also one
+	// MembershipPath answers any node with a certificate of the cluster, also one
 	// that Authorize refuses: it learns why nobody talks to it.
-	StandingPath = "/cluster/v1/standing" // POST
+	MembershipPath = "/cluster/v1/standing" // POST
 )
 
 // Identity is what the port needs of a node's identity; *identity.Store is one.
@@ -40,12 +40,12 @@ type Identity interface {
 	ClientTLS(node, alpn string) *tls.Config
 }
 
-// Book knows where nodes are. One that also has
+// Resolver knows where nodes are. One that also has
 //
 //	Others(node string) []string
 //
 // names more addresses, to be tried when another machine, or none, answers at Addr.
-type Book interface {
+type Resolver interface {
 	Addr(node string) (string, error) // host:port
 }
 
@@ -53,7 +53,7 @@ type Book interface {
 type Config struct {
 	Node     string // own ID: known before there is a certificate
 	Identity Identity
-	Book     Book // nil: only the own node can be dialed
+	Resolver Resolver // nil: only the own node can be dialed
 	// Authorize says whether a verified peer may use proto now, with what the
 	// node list says now. It is asked for every connection, accepted or dialed,
 	// and for every HTTP request, and must not block. It is not asked about the

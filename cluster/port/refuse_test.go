@@ -139,7 +139,7 @@ func TestCertificatesThatAreRefused(t *testing.T) {
 	}
 	b := &node{id: "n2", role: stack.RoleManager, store: store, w: w}
 	b.renew(time.Minute, then.Add(-2*time.Minute))
-	b.Port = New(Config{Node: "n2", Identity: store, Book: w})
+	b.Port = New(Config{Node: "n2", Identity: store, Resolver: w})
 	t.Cleanup(func() { b.Close() })
 	if !refused(b.Dial(t.Context(), "n1", ProtoGRPC)) {
 		t.Error("an expired certificate is let in")
@@ -420,7 +420,7 @@ func TestALieAboutAnAddressKeepsNobodyApart(t *testing.T) {
 	}
 	defer hole.Close()
 	for what, lie := range map[string]string{"another node": liar.Addr().String(), "nobody": "127.0.0.1:1", "silence": hole.Addr().String()} {
-		b := w.add("asks"+strings.Fields(what)[0], stack.RoleManager, func(c *Config) { c.Book = twoPages{w, lie} })
+		b := w.add("asks"+strings.Fields(what)[0], stack.RoleManager, func(c *Config) { c.Resolver = twoPages{w, lie} })
 		if got, err := greeting(mustDial(t, b.Port, "n1", ProtoGRPC)); err != nil || !strings.HasPrefix(got, b.id) {
 			t.Errorf("%s: %q, %v", what, got, err)
 		}

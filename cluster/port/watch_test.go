@@ -142,7 +142,7 @@ func vanishPort(t *testing.T, id string) *Port {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := New(Config{Node: id, Identity: s, Book: oneAddr("10.99.0.2:2377")})
+	p := New(Config{Node: id, Identity: s, Resolver: oneAddr("10.99.0.2:2377")})
 	t.Cleanup(func() { p.Close() })
 	return p
 }
