@@ -39,7 +39,7 @@ func sources(t *testing.T) []goFile {
 			return err
 		}
 		if d.IsDir() {
-			if p != "." && (strings.HasPrefix(d.Name(), ".") || d.Name() == "testdata" || d.Name() == "build") {
+			if p != "." && (strings.HasPrefix(d.Name(), ".") || d.Name() == "testdata" || p == "build") {
 				return filepath.SkipDir
 			}
 			return nil
@@ -104,8 +104,8 @@ var layers = []struct {
 	{[]string{"runtime/agent"}, []string{"stack", "runtime"}, "a subject declares the interfaces it needs"},
 	{[]string{"runtime/oci", "runtime/health"}, []string{"stack", "runtime"}, "translation of nouns"},
 	{[]string{"runtime/image/..."}, []string{"stack", "runtime", "runtime/image/...", "internal/logins", "internal/durable"}, "adapters never import each other"},
-	{[]string{"runtime/build"}, []string{"api", "stack", "runtime"}, "the daemon's side: starts the builder"},
-	{[]string{"runtime/build/client"}, []string{"api", "api/client", "stack", "runtime", "internal/logins"}, "a client: knows the daemon by its socket only"},
+	{[]string{"runtime/build"}, []string{"api", "stack", "runtime", "internal/durable"}, "the daemon's side: starts the builder"},
+	{[]string{"runtime/build/client"}, []string{"api", "api/client", "stack", "runtime", "runtime/image/lend", "internal/logins"}, "a client: knows the daemon by its socket only"},
 	{[]string{"runtime/build/frontend"}, nil, "reads Dockerfiles, as BuildKit asks for it"},
 	{[]string{"runtime/build/..."}, []string{"api", "stack", "runtime", "runtime/build/...", "runtime/image", "runtime/image/lend", "internal/durable", "internal/logins"}, "BuildKit on the daemon's image store"},
 	{[]string{"cmd/dhow-build"}, []string{"runtime/build/..."}, "a program of its own, so that others stay small"},
@@ -171,7 +171,7 @@ var homes = map[string][]string{
 	"github.com/miekg/dns":                 {"overlaynet/dns", "tests/cluster"},
 	"github.com/containerd/containerd":     {"runtime/image/...", "runtime/oci", "runtime/build/..."},
 	"github.com/moby/patternmatcher":       {"internal/develop", "runtime/build/..."},
-	"github.com/moby/moby/api":             {"api/server", "api/client", "api", "cmd/dhow", "tests/..."},
+	"github.com/moby/moby/api":             {"api/server", "api/client", "api", "cmd/dhow", "runtime/build/classic", "tests/..."},
 	"github.com/spf13/cobra":               {"cmd/dhow/..."},
 	"github.com/distribution/distribution": {"tests/...", "runtime/image/imagetest"},
 	"github.com/rogpeppe/go-internal":      {"tests/..."},
