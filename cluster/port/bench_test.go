@@ -10,7 +10,7 @@ import (
 
 // BenchmarkDial is a TCP connection, a handshake and the first line of the other side.
 func BenchmarkDial(b *testing.B) {
-	w := newWorld(b)
+	w := newTestCluster(b)
 	a, c := w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager)
 	echo(b, c.Raft())
 	echo(b, a.Raft())
@@ -32,7 +32,7 @@ func BenchmarkDial(b *testing.B) {
 
 // BenchmarkRequest is a small request on a connection that is kept.
 func BenchmarkRequest(b *testing.B) {
-	w := newWorld(b)
+	w := newTestCluster(b)
 	a, c := w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager)
 	for _, n := range []*node{a, c} {
 		n.HandleHTTP(http.HandlerFunc(whoami))
@@ -50,7 +50,7 @@ func BenchmarkRequest(b *testing.B) {
 
 // BenchmarkBody is a body of 64 MiB, as image layers are sent.
 func BenchmarkBody(b *testing.B) {
-	w := newWorld(b)
+	w := newTestCluster(b)
 	a, c := w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager)
 	const size = 64 << 20
 	c.HandleHTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

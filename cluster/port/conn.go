@@ -10,35 +10,35 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Conn is a connection whose other end is known.
+// Conn is a connection with an identified peer.
 type Conn struct {
-	net.Conn          // *tls.Conn, or a socket when local
-	raw      net.Conn // under TLS
-	peer     identity.Peer
-	stranger bool // showed no certificate
-	outcast  bool // its certificate is good, but Authorize refuses it
-	local    bool // with the own node
-	inbound  bool // the other end has made it; never of a local one
-	proto    string
-	port     *Port
-	watch    *time.Timer // nil: not looked after
-	done     atomic.Bool // released
+	net.Conn              // *tls.Conn, or a socket when local
+	raw          net.Conn // under TLS
+	peer         identity.Peer
+	anonymous    bool // the peer presented no certificate
+	unauthorized bool // the certificate is valid, but Authorize rejects the node
+	local        bool // the peer is this node
+	inbound      bool // the peer dialed; always false when local
+	proto        string
+	port         *Port
+	watchdog     *time.Timer // nil unless this is HTTP over TCP
+	released     atomic.Bool
 }
 
-// Peer is who is at the other end; the zero Peer: it showed no certificate.
+// Peer returns the peer's identity, which is zero for an anonymous client.
 func (c *Conn) Peer() identity.Peer { return c.peer }
 
-// Node is the ID of the other end, "" when it showed no certificate.
+// Node returns the peer's node ID, or "" for an anonymous client.
 func (c *Conn) Node() string { return c.peer.Node }
 
-// Role of the other end, as its certificate says.
+// Role returns the role in the peer's certificate.
 func (c *Conn) Role() stack.Role { return c.peer.Role }
 
-// NetConn is the connection below: TLS, or a socket when local. Who waits for
-// the other side to be gone looks for the socket.
+// NetConn returns the underlying TLS connection or local socket. Callers unwrap it
+// to detect that the peer has hung up.
 func (c *Conn) NetConn() net.Conn { return c.Conn }
 
-// CloseWrite ends what this side sends; the other side goes on.
+// CloseWrite half-closes the connection. The peer can still send.
 func (c *Conn) CloseWrite() error {
 	if cw, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return cw.CloseWrite()
@@ -46,43 +46,44 @@ func (c *Conn) CloseWrite() error {
 	return errors.ErrUnsupported
 }
 
-// Close ends the connection. What the other kernel has not taken although it was
-// sent again goes with it, unless it is an answer: delivered once the network is
-// well, it would be a request that everybody has given up.
+// Close closes the connection. On an outbound connection it also discards data that
+// is being retransmitted. Otherwise a request that its sender has abandoned could be
+// delivered when the network recovers.
 func (c *Conn) Close() error {
 	c.release()
-	if !c.inbound && c.drop() {
+	if !c.inbound && c.discardUnacked() {
 		return c.raw.Close()
 	}
 	return c.Conn.Close()
 }
 
-// abort ends the connection without a last word: TLS's could wait for a peer that is gone.
+// abort closes the connection without a TLS close_notify, which could block on a dead peer.
 func (c *Conn) abort() {
 	c.release()
-	c.drop()
+	c.discardUnacked()
 	c.raw.Close()
 }
 
-// drop has the kernel forget what it sends in vain; false: there is no such thing.
-func (c *Conn) drop() bool {
+// discardUnacked makes the next close drop data that is being retransmitted. It
+// reports whether there is such data.
+func (c *Conn) discardUnacked() bool {
 	tcp, ok := c.raw.(*net.TCPConn)
 	if !ok {
 		return false
 	}
-	info := infoOf(tcp)
+	info := tcpInfo(tcp)
 	return info != nil && info.Retransmits > 0 && tcp.SetLinger(0) == nil
 }
 
 func (c *Conn) release() {
-	if c.done.Swap(true) {
+	if c.released.Swap(true) {
 		return
 	}
-	if c.watch != nil {
-		c.watch.Stop()
+	if c.watchdog != nil {
+		c.watchdog.Stop()
 	}
-	c.port.forget(c)
-	if c.stranger || c.outcast {
-		c.port.strangers.leave(c.raw)
+	c.port.untrack(c)
+	if c.anonymous || c.unauthorized {
+		c.port.anonymous.release(c.raw)
 	}
 }

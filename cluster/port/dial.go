@@ -44,18 +44,18 @@ func (p *Port) dialPeer(ctx context.Context, node, proto string) (*Conn, error) 
 	defer cancel()
 	stop := context.AfterFunc(p.ctx, cancel)
 	defer stop()
-	leave, err := p.lanes.enter(ctx, node)
+	release, err := p.dials.acquire(ctx, node)
 	if err != nil {
 		return nil, fmt.Errorf("%s: too many connections are being made: %w", addr, err)
 	}
-	defer leave()
+	defer release()
 	addrs := []string{addr}
 	if b, ok := p.cfg.Resolver.(interface{ Others(node string) []string }); ok {
 		addrs = append(addrs, b.Others(node)...)
 	}
 	var errs []error
 	for i, addr := range addrs {
-		share := p.cfg.DialTimeout / time.Duration(len(addrs)-i+1) // some is left for the next
+		share := p.cfg.DialTimeout / time.Duration(len(addrs)-i+1) // leave time for the next address
 		if i == len(addrs)-1 {
 			share = p.cfg.DialTimeout
 		}
@@ -94,8 +94,8 @@ func (p *Port) dialAt(ctx context.Context, node, proto, addr string) (*Conn, err
 	return c, nil
 }
 
-// dialSelf connects this process with itself. A pair of sockets, because it has
-// buffers, deadlines and half-close as the others' connections do.
+// dialSelf connects this process to itself. It uses a socket pair, which has
+// buffers, deadlines and half-close like a TCP connection.
 func (p *Port) dialSelf(proto string) (*Conn, error) {
 	switch proto {
 	case ProtoRaft, ProtoGRPC, ProtoHTTP:
@@ -116,7 +116,7 @@ func (p *Port) dialSelf(proto string) (*Conn, error) {
 			return nil, err
 		}
 	}
-	if err := p.doorOf(proto).deliver(b, p.cfg.DialTimeout); err != nil {
+	if err := p.routeOf(proto).deliver(b, p.cfg.DialTimeout); err != nil {
 		a.abort()
 		return nil, err
 	}
@@ -141,26 +141,26 @@ func socketPair() (net.Conn, net.Conn, error) {
 	return near, far, nil
 }
 
-// fileConn takes fd over.
+// fileConn takes ownership of fd.
 func fileConn(fd int) (net.Conn, error) {
 	f := os.NewFile(uintptr(fd), "cluster-port")
 	defer f.Close()
 	return net.FileConn(f)
 }
 
-// Stream is the managers' side of the port, as the log's transport wants it.
+// Stream is the stream layer of the Raft transport.
 type Stream struct {
 	*acceptor
 	port *Port
 }
 
-// Raft opens the door for the log: connections go to the Stream that was made
-// last. Close the Stream when the log closes.
+// Raft returns a Stream that receives Raft connections, and closes the previous one.
+// Close it when Raft shuts down.
 func (p *Port) Raft() *Stream {
-	return &Stream{acceptor: p.raft.open(p.nodeAddr), port: p}
+	return &Stream{acceptor: p.raft.listen(p.nodeAddr), port: p}
 }
 
-// nodeAddr: raft's configuration holds node IDs as addresses.
+// nodeAddr returns the node ID, which the Raft configuration uses as the address.
 func (p *Port) nodeAddr() net.Addr { return nodeAddr(p.Self().Node) }
 
 // Dial connects to another manager's log.
@@ -174,10 +174,10 @@ func (s *Stream) Dial(node string, timeout time.Duration) (net.Conn, error) {
 	return s.port.Dial(ctx, node, ProtoRaft)
 }
 
-// GRPC opens the door for agent sessions: connections (each a *Conn, TLS done)
-// go to the listener that was made last.
+// GRPC returns a listener for agent sessions, and closes the previous one. Each
+// connection is a *Conn that has completed its TLS handshake.
 func (p *Port) GRPC() net.Listener {
-	return p.grpc.open(func() net.Addr {
+	return p.grpc.listen(func() net.Addr {
 		if a := p.Addr(); a != nil {
 			return a
 		}

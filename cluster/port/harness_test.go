@@ -16,8 +16,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// world is a cluster of ports on loopback.
-type world struct {
+// testCluster is a cluster of ports on loopback.
+type testCluster struct {
 	t  testing.TB
 	mu sync.Mutex
 	// what follows is guarded by mu
@@ -26,14 +26,14 @@ type world struct {
 	removed map[string]bool
 }
 
-func newWorld(t testing.TB) *world {
+func newTestCluster(t testing.TB) *testCluster {
 	t.Helper()
 	ca, err := identity.NewCA("c1", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
 	checkLeaks(t)
-	return &world{t: t, ca: ca, addrs: map[string]string{}, removed: map[string]bool{}}
+	return &testCluster{t: t, ca: ca, addrs: map[string]string{}, removed: map[string]bool{}}
 }
 
 // checkLeaks fails the test when goroutines are left after all cleanups that come later.
@@ -51,7 +51,7 @@ func checkLeaks(t testing.TB) {
 	})
 }
 
-func (w *world) Addr(node string) (string, error) {
+func (w *testCluster) Addr(node string) (string, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if a, ok := w.addrs[node]; ok {
@@ -60,7 +60,7 @@ func (w *world) Addr(node string) (string, error) {
 	return "", errors.New("its address is not known")
 }
 
-func (w *world) authorize(p identity.Peer, _ string) error {
+func (w *testCluster) authorize(p identity.Peer, _ string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.removed[p.Node] {
@@ -69,25 +69,25 @@ func (w *world) authorize(p identity.Peer, _ string) error {
 	return nil
 }
 
-func (w *world) remove(node string) {
+func (w *testCluster) remove(node string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.removed[node] = true
 }
 
-func (w *world) put(node, addr string) {
+func (w *testCluster) put(node, addr string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.addrs[node] = addr
 }
 
-func (w *world) authority() identity.CA {
+func (w *testCluster) authority() identity.CA {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.ca
 }
 
-func (w *world) setAuthority(ca identity.CA) {
+func (w *testCluster) setAuthority(ca identity.CA) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.ca = ca
@@ -99,11 +99,11 @@ type node struct {
 	id    string
 	role  stack.Role
 	store *identity.Store
-	w     *world
+	w     *testCluster
 }
 
 // add makes a node that listens. edit may change its configuration.
-func (w *world) add(id string, role stack.Role, edit ...func(*Config)) *node {
+func (w *testCluster) add(id string, role stack.Role, edit ...func(*Config)) *node {
 	w.t.Helper()
 	store, err := identity.OpenStore(w.t.TempDir())
 	if err != nil {

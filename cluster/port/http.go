@@ -11,33 +11,33 @@ import (
 	"github.com/dhow-project/dhow/cluster/identity"
 )
 
-// Times and sizes of HTTP between nodes.
+// Timeouts and limits of node-to-node HTTP.
 const (
-	headerTimeout   = 10 * time.Second
-	serverIdle      = 3 * time.Minute // longer than clientIdle: the client closes first, and no request meets a closing connection
-	clientIdle      = 90 * time.Second
-	continueTimeout = 10 * time.Second // for a node to say that it takes a body, where that is asked
-	maxHeader       = 64 << 10
-	strangerTimeout = 30 * time.Second // for a whole request without certificate
-	strangerBody    = 64 << 10
-	idlePerNode     = 16
+	headerTimeout    = 10 * time.Second
+	serverIdle       = 3 * time.Minute // longer than clientIdle: the client closes first, and no request meets a closing connection
+	clientIdle       = 90 * time.Second
+	continueTimeout  = 10 * time.Second // wait for "100 Continue"
+	maxHeader        = 64 << 10
+	anonymousTimeout = 30 * time.Second // for a whole request without certificate
+	maxAnonymousBody = 64 << 10
+	idlePerNode      = 16
 )
 
 type connKey struct{}
 
-// PeerOf is who sent a request of HandleHTTP; false: it came without certificate.
+// PeerOf returns the node that sent a request, or false for an anonymous client.
 func PeerOf(r *http.Request) (identity.Peer, bool) { return PeerOfContext(r.Context()) }
 
-// PeerOfContext is PeerOf for what has the request's context only.
+// PeerOfContext is like PeerOf but takes the request's context.
 func PeerOfContext(ctx context.Context) (identity.Peer, bool) {
 	c, ok := ctx.Value(connKey{}).(*Conn)
-	if !ok || c.stranger {
+	if !ok || c.anonymous {
 		return identity.Peer{}, false
 	}
 	return c.peer, true
 }
 
-// HandleHTTP serves node-to-node HTTP with h from now on; nil: nobody.
+// HandleHTTP sets the handler for node-to-node HTTP. With nil, requests get a 503.
 func (p *Port) HandleHTTP(h http.Handler) {
 	if h == nil {
 		p.handler.Store(nil)
@@ -58,31 +58,31 @@ func (p *Port) startHTTP() {
 			return context.WithValue(ctx, connKey{}, c)
 		},
 	}
-	in := p.http.open(p.nodeAddr)
+	in := p.http.listen(p.nodeAddr)
 	p.wg.Add(1)
 	go func() {
 		defer p.wg.Done()
-		if err := p.server.Serve(in); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) { // not by Close
+		if err := p.server.Serve(in); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) { // Close causes these two
 			p.log.Error("requests of other nodes are not served any more", "error", err)
 		}
 	}()
 }
 
-// serveHTTP lets a request through to the handler, or not.
+// serveHTTP authorizes a request and passes it to the handler.
 func (p *Port) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	c, ok := r.Context().Value(connKey{}).(*Conn)
-	if !ok || !p.begin() {
+	if !ok || !p.trackHandler() {
 		http.Error(w, "this node is stopping", http.StatusServiceUnavailable)
 		return
 	}
 	defer p.wg.Done()
-	if c.stranger {
-		if !open(r) {
+	if c.anonymous {
+		if !isPublic(r) {
 			w.Header().Set("Connection", "close")
 			http.Error(w, "a certificate of this cluster is needed", http.StatusForbidden)
 			return
 		}
-		if !limit(w, r) {
+		if !limitRequest(w, r) {
 			return
 		}
 	} else if err := p.authorize(c, ProtoHTTP); err != nil {
@@ -91,7 +91,7 @@ func (p *Port) serveHTTP(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, err.Error(), http.StatusForbidden)
 			return
 		}
-		if !limit(w, r) {
+		if !limitRequest(w, r) {
 			return
 		}
 	}
@@ -103,8 +103,8 @@ func (p *Port) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	(*h).ServeHTTP(w, r)
 }
 
-// begin counts a handler that Close waits for.
-func (p *Port) begin() bool {
+// trackHandler registers a handler for Close to wait for. It fails on a closed port.
+func (p *Port) trackHandler() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -114,31 +114,31 @@ func (p *Port) begin() bool {
 	return true
 }
 
-// open says what needs no certificate. Paths written in another way are not
-// taken for them: a handler could read them differently.
-func open(r *http.Request) bool {
+// isPublic reports whether a request needs no certificate. It rejects escaped
+// spellings of the paths, which a handler might interpret differently.
+func isPublic(r *http.Request) bool {
 	if r.URL.RawPath != "" || r.Header.Get("Upgrade") != "" {
 		return false
 	}
 	return r.URL.Path == RootPath && r.Method == http.MethodGet || r.URL.Path == JoinPath && r.Method == http.MethodPost
 }
 
-// limit bounds what a stranger costs: one request of bounded time and size. A
-// connection that cannot be bounded, as one that is closed, is not served: false.
-func limit(w http.ResponseWriter, r *http.Request) bool {
+// limitRequest allows an untrusted client one request of bounded time and size. If
+// it cannot set the deadlines, it responds with an error and returns false.
+func limitRequest(w http.ResponseWriter, r *http.Request) bool {
 	w.Header().Set("Connection", "close")
-	rc, until := http.NewResponseController(w), time.Now().Add(strangerTimeout)
+	rc, until := http.NewResponseController(w), time.Now().Add(anonymousTimeout)
 	if err := errors.Join(rc.SetReadDeadline(until), rc.SetWriteDeadline(until)); err != nil {
 		http.Error(w, "bound the request: "+err.Error(), http.StatusServiceUnavailable)
 		return false
 	}
-	r.Body = http.MaxBytesReader(w, r.Body, strangerBody)
+	r.Body = http.MaxBytesReader(w, r.Body, maxAnonymousBody)
 	return true
 }
 
-// HTTPClient sends requests to one node, whatever host they name; by custom that
-// is the node's ID: http://ID/path. Connections are kept and shared; a 101 answer's
-// body is an io.ReadWriteCloser with CloseWrite. Redirects are answers like others.
+// HTTPClient returns a client that sends every request to node, whatever host the
+// URL names (by convention http://ID/path). It pools connections and does not follow
+// redirects. The body of a 101 response is an io.ReadWriteCloser with CloseWrite.
 func (p *Port) HTTPClient(node string) *http.Client {
 	return &http.Client{
 		Transport:     nodeTransport{port: p, node: node},
@@ -151,7 +151,7 @@ type nodeTransport struct {
 	node string
 }
 
-// RoundTrip aims the request at the node.
+// RoundTrip sends the request to the node.
 func (t nodeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if t.node == "" {
 		if r.Body != nil {
@@ -160,7 +160,7 @@ func (t nodeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, errors.New("no node to send the request to")
 	}
 	to := r.Clone(r.Context())
-	to.URL.Scheme, to.URL.Host = "http", t.node // TLS is the port's own matter
+	to.URL.Scheme, to.URL.Host = "http", t.node // Dial adds TLS
 	return t.port.transport.RoundTrip(to)
 }
 

@@ -13,15 +13,14 @@ import (
 	"github.com/dhow-project/dhow/runtime"
 )
 
-const maxRootAnswer = 64 << 10
+const maxRootsSize = 64 << 10
 
-// JoinClient is for a machine that is no node yet: it asks the manager at addr
-// (host:port) for its roots, compares them with the token, and returns a client
-// that reaches only a manager of the token's cluster there. No secret has been
-// sent when it returns. Requests go to http://ADDR/... ; RootPath must answer
-// with the PEM bundle itself.
+// JoinClient returns an HTTP client for a machine that has no certificate yet. It
+// fetches the root certificates from addr (host:port) and verifies them against the
+// token, without sending any secret. The client accepts only a manager of the
+// token's cluster. Requests go to http://ADDR/...; RootPath must serve a PEM bundle.
 func JoinClient(ctx context.Context, addr string, token identity.Token, timeout time.Duration) (*http.Client, error) {
-	roots, err := shownRoots(ctx, addr, timeout)
+	roots, err := fetchRoots(ctx, addr, timeout)
 	if err != nil {
 		return nil, fmt.Errorf("ask %s for its certificate authority: %w", addr, err)
 	}
@@ -32,11 +31,11 @@ func JoinClient(ctx context.Context, addr string, token identity.Token, timeout 
 	return tlsClient(addr, cfg, timeout), nil
 }
 
-// shownRoots is what whoever answers at addr shows. Nobody vouches for it.
-func shownRoots(ctx context.Context, addr string, timeout time.Duration) ([]byte, error) {
+// fetchRoots downloads the root certificates from addr. They are not yet trusted.
+func fetchRoots(ctx context.Context, addr string, timeout time.Duration) ([]byte, error) {
 	c := tlsClient(addr, &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{ProtoHTTP},
-		InsecureSkipVerify: true, // the token says what to believe
+		InsecureSkipVerify: true, // the caller verifies the roots against the token
 	}, timeout)
 	defer c.CloseIdleConnections()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+RootPath, nil)
@@ -51,7 +50,7 @@ func shownRoots(ctx context.Context, addr string, timeout time.Duration) ([]byte
 	if res.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("%w: it answers %s: is it a manager's cluster port?", runtime.ErrInvalid, res.Status)
 	}
-	return io.ReadAll(io.LimitReader(res.Body, maxRootAnswer))
+	return io.ReadAll(io.LimitReader(res.Body, maxRootsSize))
 }
 
 // tlsClient sends every request to addr, over TLS by cfg.

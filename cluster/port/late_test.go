@@ -17,13 +17,13 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// What could not be delivered before it was given up is not delivered later: a
-// command that its user was told has failed would be carried out after the next.
+// An abandoned request must not arrive later. A command that was reported as failed
+// would otherwise run after the next one.
 func TestWhatIsGivenUpIsNotDelivered(t *testing.T) {
 	if !nettest.InHost(t) {
 		return
 	}
-	w := newWorld(t)
+	w := newTestCluster(t)
 	var came atomic.Int32
 	server := w.add("server", stack.RoleManager)
 	server.HandleHTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -17,7 +17,7 @@ import (
 type listener struct {
 	net.Listener
 	tls  *tls.Config
-	done chan struct{}  // closed with it
+	done chan struct{}  // closed with the listener
 	wg   sync.WaitGroup // the accept loop
 }
 
@@ -54,7 +54,7 @@ func (p *Port) Listen(addr string) error {
 	return nil
 }
 
-// CloseListener lets nobody in any more. Open connections stay.
+// CloseListener stops accepting connections. Existing connections stay open.
 func (p *Port) CloseListener() error {
 	p.mu.Lock()
 	l := p.listener
@@ -69,7 +69,7 @@ func (p *Port) CloseListener() error {
 	return err
 }
 
-// Addr is what the port listens on; nil when it does not.
+// Addr returns the listen address, or nil if the port is not listening.
 func (p *Port) Addr() net.Addr {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -79,8 +79,8 @@ func (p *Port) Addr() net.Addr {
 	return p.listener.Addr()
 }
 
-// serverTLS lets clients without certificate in, to HTTP only: what they may
-// reach there is for the handler to say.
+// serverTLS accepts clients without a certificate for HTTP only. serveHTTP restricts
+// the paths that they can reach.
 func (p *Port) serverTLS() *tls.Config {
 	cfg := p.cfg.Identity.ServerTLS(ProtoRaft, ProtoGRPC, ProtoHTTP)
 	verify := cfg.VerifyConnection
@@ -97,7 +97,7 @@ func (p *Port) serverTLS() *tls.Config {
 // accept takes connections until the listener is closed.
 func (p *Port) accept(l *listener) {
 	for delay := time.Duration(0); ; {
-		select { // no slot: the others wait in the kernel's queue
+		select { // without a free slot, clients wait in the kernel's backlog
 		case p.slots <- struct{}{}:
 		case <-l.done:
 			return
@@ -105,14 +105,14 @@ func (p *Port) accept(l *listener) {
 		raw, err := l.Accept()
 		if err != nil {
 			<-p.slots
-			if errors.Is(err, net.ErrClosed) || !l.pause(&delay) {
+			if errors.Is(err, net.ErrClosed) || !l.backoff(&delay) {
 				return
 			}
 			p.log.Warn("accept on the cluster port", "error", err)
 			continue
 		}
 		delay = 0
-		if err := p.shaking.enter(raw); err != nil {
+		if err := p.handshakes.acquire(raw); err != nil {
 			raw.Close()
 			<-p.slots
 			continue
@@ -125,8 +125,8 @@ func (p *Port) accept(l *listener) {
 	}
 }
 
-// pause waits after an error of accept, such as too many open files; false: the listener is closed.
-func (l *listener) pause(delay *time.Duration) bool {
+// backoff waits after an accept error such as EMFILE. It returns false if the listener closes.
+func (l *listener) backoff(delay *time.Duration) bool {
 	*delay = min(max(2**delay, 5*time.Millisecond), time.Second)
 	t := time.NewTimer(*delay)
 	defer t.Stop()
@@ -138,17 +138,17 @@ func (l *listener) pause(delay *time.Duration) bool {
 	}
 }
 
-// receive takes one connection through its handshake to the door of its protocol.
+// receive performs the handshake and routes the connection by protocol.
 func (p *Port) receive(l *listener, raw net.Conn) {
 	c, err := p.handshake(l, raw)
-	p.shaking.leave(raw)
+	p.handshakes.release(raw)
 	<-p.slots
 	if err != nil {
 		raw.Close()
 		p.log.Debug("connection refused", "from", raw.RemoteAddr(), "error", err)
 		return
 	}
-	if err := p.doorOf(c.proto).deliver(c, p.cfg.HandshakeTimeout); err != nil {
+	if err := p.routeOf(c.proto).deliver(c, p.cfg.HandshakeTimeout); err != nil {
 		p.log.Debug("connection refused", "from", raw.RemoteAddr(), "peer", c.peer.Node, "protocol", c.proto, "error", err)
 	}
 }
@@ -162,15 +162,15 @@ func (p *Port) handshake(l *listener, raw net.Conn) (*Conn, error) {
 	}
 	cs := t.ConnectionState()
 	peer, known := identity.PeerOf(cs)
-	c := &Conn{Conn: t, raw: raw, peer: peer, stranger: !known, inbound: true, proto: cs.NegotiatedProtocol, port: p}
+	c := &Conn{Conn: t, raw: raw, peer: peer, anonymous: !known, inbound: true, proto: cs.NegotiatedProtocol, port: p}
 	return c, p.admit(c)
 }
 
-// admit makes a connection known and then asks whether it may be: in this order,
-// a node removed meanwhile is seen by Authorize or by Drop.
+// admit tracks a connection before it authorizes it. In this order, either Authorize
+// or Drop catches a node that is removed concurrently.
 func (p *Port) admit(c *Conn) error {
-	if c.stranger {
-		if err := p.strangers.enter(c.raw); err != nil {
+	if c.anonymous {
+		if err := p.anonymous.acquire(c.raw); err != nil {
 			return fmt.Errorf("client without certificate: %w", err)
 		}
 	}
@@ -179,12 +179,12 @@ func (p *Port) admit(c *Conn) error {
 		c.release()
 		return err
 	}
-	if c.stranger {
+	if c.anonymous {
 		return nil
 	}
 	err := p.authorize(c, c.proto)
-	if err != nil && c.inbound && c.proto == ProtoHTTP && p.strangers.enter(c.raw) == nil {
-		c.outcast = true // let in to be told so
+	if err != nil && c.inbound && c.proto == ProtoHTTP && p.anonymous.acquire(c.raw) == nil {
+		c.unauthorized = true // it may still ask MembershipPath
 		return nil
 	}
 	if err != nil {
@@ -193,7 +193,7 @@ func (p *Port) admit(c *Conn) error {
 	return err
 }
 
-func (p *Port) doorOf(proto string) *door {
+func (p *Port) routeOf(proto string) *route {
 	switch proto {
 	case ProtoRaft:
 		return p.raft

@@ -24,72 +24,69 @@ const (
 	ProtoHTTP = "http/1.1"
 )
 
-// What a client without certificate may reach.
+// The paths that an unauthorized client can reach. The first two need no certificate.
 const (
 	RootPath = "/cluster/v1/root" // GET
 	JoinPath = "/cluster/v1/join" // POST
-	// MembershipPath answers any node with a certificate of the cluster, also one
-	// that Authorize refuses: it learns why nobody talks to it.
+	// MembershipPath serves any node with a cluster certificate, even one that Authorize
+	// rejects, so that the node can learn that it was removed.
 	MembershipPath = "/cluster/v1/standing" // POST
 )
 
-// Identity is what the port needs of a node's identity; *identity.Store is one.
+// Identity provides the node's certificate. *identity.Store implements it.
 type Identity interface {
 	Self() (identity.Peer, bool)
 	ServerTLS(alpn ...string) *tls.Config
 	ClientTLS(node, alpn string) *tls.Config
 }
 
-// Resolver knows where nodes are. One that also has
-//
-//	Others(node string) []string
-//
-// names more addresses, to be tried when another machine, or none, answers at Addr.
+// Resolver maps node IDs to addresses. If it also has a method Others(node string)
+// []string, Dial tries those addresses when the first one fails or reaches the wrong
+// node.
 type Resolver interface {
 	Addr(node string) (string, error) // host:port
 }
 
-// Config of a Port.
+// Config configures a Port.
 type Config struct {
-	Node     string // own ID: known before there is a certificate
+	Node     string // this node's ID, which is known before it has a certificate
 	Identity Identity
-	Resolver Resolver // nil: only the own node can be dialed
-	// Authorize says whether a verified peer may use proto now, with what the
-	// node list says now. It is asked for every connection, accepted or dialed,
-	// and for every HTTP request, and must not block. It is not asked about the
-	// own node. nil: every certificate of the cluster is good.
+	Resolver Resolver // nil: the node can dial only itself
+	// Authorize decides whether a verified peer may use proto now. It is called for
+	// every connection, accepted or dialed, and for every HTTP request, except local
+	// ones. It must not block. If it is nil, any cluster certificate is accepted.
 	Authorize func(p identity.Peer, proto string) error
 	Log       *slog.Logger
 
 	HandshakeTimeout time.Duration // default 5 s
-	DialTimeout      time.Duration // to connect and shake hands, when the context has no earlier end; default 2 s
-	MaxHandshakes    int           // under way at a time; from one address a quarter of it when half are; default 256
-	MaxStrangers     int           // open connections without certificate, in the same way; default 256
-	MaxPerNode       int           // open connections that one node has made; default 4096
+	DialTimeout      time.Duration // covers connect and handshake; default 2 s
+	MaxHandshakes    int           // concurrent handshakes (see connLimit); default 256
+	MaxAnonymous     int           // open connections without a certificate (see connLimit); default 256
+	MaxPerNode       int           // inbound connections from one node; default 4096
 }
 
-// Port of one node. It works without listener: see Listen.
+// Port is a node's cluster port. Until Listen is called it accepts only local connections.
 type Port struct {
 	cfg    Config
 	log    *slog.Logger
-	ctx    context.Context // of everything the port runs; ended by Close
+	ctx    context.Context // cancelled by Close
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	raft, grpc, http *door
+	raft, grpc, http *route
 	server           *http.Server
 	handler          atomic.Pointer[http.Handler]
 	transport        *http.Transport
-	slots            chan struct{} // one in it per handshake under way, and one for the next
-	shaking          *crowd        // handshakes under way
-	strangers        *crowd        // open connections without certificate
-	lanes            lanes         // dials under way
+	slots            chan struct{} // semaphore: one token per handshake, and one for the pending Accept
+	handshakes       *connLimit    // handshakes under way
+	anonymous        *connLimit    // open connections without certificate
+	dials            dialLimit     // dials under way
 
 	mu       sync.Mutex // guards what follows
 	closed   bool
 	listener *listener // nil: not listening
 	conns    map[*Conn]struct{}
-	made     map[string]int // of conns, those that a node has made
+	inbound  map[string]int // number of inbound connections by node
 }
 
 // New makes a Port that does not listen.
@@ -97,19 +94,19 @@ func New(cfg Config) *Port {
 	setDefault(&cfg.HandshakeTimeout, 5*time.Second)
 	setDefault(&cfg.DialTimeout, 2*time.Second)
 	setDefault(&cfg.MaxHandshakes, 256)
-	setDefault(&cfg.MaxStrangers, 256)
+	setDefault(&cfg.MaxAnonymous, 256)
 	setDefault(&cfg.MaxPerNode, 4096)
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	p := &Port{
 		cfg: cfg, log: cfg.Log,
-		slots:   make(chan struct{}, cfg.MaxHandshakes),
-		shaking: newCrowd(cfg.MaxHandshakes), strangers: newCrowd(cfg.MaxStrangers),
-		conns: map[*Conn]struct{}{}, made: map[string]int{},
+		slots:      make(chan struct{}, cfg.MaxHandshakes),
+		handshakes: newConnLimit(cfg.MaxHandshakes), anonymous: newConnLimit(cfg.MaxAnonymous),
+		conns: map[*Conn]struct{}{}, inbound: map[string]int{},
 	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
-	p.raft, p.grpc, p.http = newDoor(), newDoor(), newDoor()
+	p.raft, p.grpc, p.http = newRoute(), newRoute(), newRoute()
 	p.transport = newTransport(p)
 	p.startHTTP()
 	return p
@@ -122,8 +119,8 @@ func setDefault[T comparable](v *T, d T) {
 	}
 }
 
-// Self is who this node is on connections to itself: its certificate's peer, or
-// without certificate a manager of a cluster of its own.
+// Self returns this node's identity on local connections. Without a certificate, the
+// node is the manager of its own cluster.
 func (p *Port) Self() identity.Peer {
 	if self, ok := p.certified(); ok {
 		return self
@@ -131,7 +128,7 @@ func (p *Port) Self() identity.Peer {
 	return identity.Peer{Node: p.cfg.Node, Role: stack.RoleManager}
 }
 
-// certified is who this node's certificate says it is; false without one.
+// certified returns the identity in this node's certificate, if it has one.
 func (p *Port) certified() (identity.Peer, bool) {
 	if p.cfg.Identity == nil {
 		return identity.Peer{}, false
@@ -153,9 +150,9 @@ func (p *Port) authorize(c *Conn, proto string) error {
 	return p.cfg.Authorize(c.peer, proto)
 }
 
-// Drop closes all connections with a node, of both directions, or with protos
-// those of these protocols. Change what Authorize says first, and none can slip
-// through. It does not keep the node from being dialed, or from dialing, again.
+// Drop closes all connections to and from a node, or only those that use one of
+// protos. It does not block new connections, so make Authorize reject the node
+// first.
 func (p *Port) Drop(node string, protos ...string) {
 	p.mu.Lock()
 	var drop []*Conn
@@ -177,7 +174,7 @@ func (p *Port) Drop(node string, protos ...string) {
 // dialed next shows the certificate of then. For a change of the own role.
 func (p *Port) CloseIdle() { p.transport.CloseIdleConnections() }
 
-// Close ends everything and waits for it; handlers see their contexts end.
+// Close closes all connections, cancels the handlers' contexts and waits for them.
 func (p *Port) Close() error {
 	p.mu.Lock()
 	if p.closed {
@@ -187,14 +184,14 @@ func (p *Port) Close() error {
 	p.closed = true
 	p.mu.Unlock()
 	err := p.CloseListener()
-	// Connections first: a handler that sees its context end must not answer
-	// as if it had done its work, and TLS's last word would wait for peers that are gone.
-	for _, c := range p.open() {
+	// Abort the connections first. A cancelled handler must not be able to send what
+	// looks like success, and a TLS close_notify would block on dead peers.
+	for _, c := range p.openConns() {
 		c.abort()
 	}
 	p.cancel()
-	for _, d := range []*door{p.raft, p.grpc, p.http} {
-		d.shut()
+	for _, r := range []*route{p.raft, p.grpc, p.http} {
+		r.close()
 	}
 	err = errors.Join(err, p.server.Close())
 	p.transport.CloseIdleConnections()
@@ -202,7 +199,7 @@ func (p *Port) Close() error {
 	return err
 }
 
-func (p *Port) open() []*Conn {
+func (p *Port) openConns() []*Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	out := make([]*Conn, 0, len(p.conns))
@@ -214,35 +211,35 @@ func (p *Port) open() []*Conn {
 
 var errClosed = errors.New("cluster port is closed")
 
-// track makes c known to Drop and Close. It is refused once the port is closed,
-// and when its node has too many.
+// track registers c for Drop and Close. It fails if the port is closed or the peer
+// is over its limit.
 func (p *Port) track(c *Conn) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return errClosed
 	}
-	if c.inbound && !c.stranger {
-		if p.made[c.peer.Node] >= p.cfg.MaxPerNode {
-			return fmt.Errorf("node %s: %w", c.peer.Node, errCrowded)
+	if c.inbound && !c.anonymous {
+		if p.inbound[c.peer.Node] >= p.cfg.MaxPerNode {
+			return fmt.Errorf("node %s: %w", c.peer.Node, errOverLimit)
 		}
-		p.made[c.peer.Node]++
+		p.inbound[c.peer.Node]++
 	}
 	p.conns[c] = struct{}{}
 	return nil
 }
 
-func (p *Port) forget(c *Conn) {
+func (p *Port) untrack(c *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if _, known := p.conns[c]; !known {
 		return
 	}
 	delete(p.conns, c)
-	if !c.inbound || c.stranger {
+	if !c.inbound || c.anonymous {
 		return
 	}
-	if p.made[c.peer.Node]--; p.made[c.peer.Node] == 0 {
-		delete(p.made, c.peer.Node)
+	if p.inbound[c.peer.Node]--; p.inbound[c.peer.Node] == 0 {
+		delete(p.inbound, c.peer.Node)
 	}
 }

@@ -72,7 +72,7 @@ func useGRPC(t *testing.T, p *Port, to string) {
 }
 
 func TestThreeProtocolsOnOnePort(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a, b := w.add("n-1", stack.RoleManager), w.add("N_2", stack.RoleManager)
 	serveAll(t, b.Port)
 	useAll(t, a.Port, "N_2", "n-1 manager")
@@ -109,9 +109,9 @@ func TestANodeAloneNeedsNoListenerAndNoCertificate(t *testing.T) {
 }
 
 func TestDialingAProtocolThatNobodyServes(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a, b := w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager)
-	if _, err := a.Dial(t.Context(), "n1", ProtoRaft); !errors.Is(err, errNobody) {
+	if _, err := a.Dial(t.Context(), "n1", ProtoRaft); !errors.Is(err, errNotServed) {
 		t.Fatalf("oneself: %v", err)
 	}
 	if _, err := a.Dial(t.Context(), "n1", "spdy"); err == nil {
@@ -121,7 +121,7 @@ func TestDialingAProtocolThatNobodyServes(t *testing.T) {
 	if _, err := greeting(c); err == nil {
 		t.Fatal("somebody answers")
 	}
-	// Promoted, demoted, promoted: the log's door opens and closes.
+	// Promoted, demoted, promoted: the Raft listener opens and closes.
 	s := b.Raft()
 	s.Close()
 	if _, err := s.Accept(); !errors.Is(err, net.ErrClosed) {
@@ -134,7 +134,7 @@ func TestDialingAProtocolThatNobodyServes(t *testing.T) {
 }
 
 func TestUpgradeWithHalfClose(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a, b := w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager)
 	upper := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, rw, err := http.NewResponseController(w).Hijack()
@@ -178,7 +178,7 @@ func TestUpgradeWithHalfClose(t *testing.T) {
 }
 
 func TestHTTPKeepsItsConnections(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a, b := w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager)
 	b.HandleHTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.RemoteAddr) }))
 	first, err := get(t.Context(), a.HTTPClient("n2"), "http://n2/")
@@ -197,7 +197,7 @@ func TestHTTPKeepsItsConnections(t *testing.T) {
 }
 
 func TestANodeWithAnotherAddressIsFoundAgain(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a, b, c := w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager), w.add("n3", stack.RoleWorker)
 	b.HandleHTTP(http.HandlerFunc(whoami))
 	c.HandleHTTP(http.HandlerFunc(whoami))
@@ -233,7 +233,7 @@ func TestANodeWithAnotherAddressIsFoundAgain(t *testing.T) {
 }
 
 func TestADeadNodeFailsSoonAndByName(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a := w.add("n1", stack.RoleManager, func(c *Config) { c.DialTimeout = 200 * time.Millisecond })
 	mute, err := net.Listen("tcp", "127.0.0.1:0") // takes connections, says nothing
 	if err != nil {
@@ -256,7 +256,7 @@ func TestADeadNodeFailsSoonAndByName(t *testing.T) {
 }
 
 func TestCloseWaitsForHandlersAndEndsThem(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a, b := w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager)
 	echo(t, b.Raft())
 	began, ended := make(chan struct{}), make(chan struct{})
@@ -301,7 +301,7 @@ func TestCloseWaitsForHandlersAndEndsThem(t *testing.T) {
 }
 
 func TestAHandlerMayStreamBothWays(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a, b := w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager)
 	b.HandleHTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rc := http.NewResponseController(w)
@@ -342,7 +342,7 @@ func TestAHandlerMayStreamBothWays(t *testing.T) {
 
 // TestABurstOfRequestsPasses: more at once than one address may shake hands.
 func TestABurstOfRequestsPasses(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a := w.add("n1", stack.RoleManager, func(c *Config) { c.DialTimeout = 20 * time.Second })
 	b := w.add("n2", stack.RoleManager)
 	b.HandleHTTP(http.HandlerFunc(whoami))
@@ -359,16 +359,16 @@ func TestABurstOfRequestsPasses(t *testing.T) {
 	wg.Wait()
 	// A request that got another's connection leaves its own dial to end by itself.
 	end := time.Now().Add(20 * time.Second)
-	for lanesOf(a) > 0 && time.Now().Before(end) {
+	for dialsOf(a) > 0 && time.Now().Before(end) {
 		time.Sleep(time.Millisecond)
 	}
-	if n := lanesOf(a); n != 0 {
+	if n := dialsOf(a); n != 0 {
 		t.Errorf("%d lanes are left", n)
 	}
 }
 
-func lanesOf(n *node) int {
-	n.lanes.mu.Lock()
-	defer n.lanes.mu.Unlock()
-	return len(n.lanes.nodes)
+func dialsOf(n *node) int {
+	n.dials.mu.Lock()
+	defer n.dials.mu.Unlock()
+	return len(n.dials.nodes)
 }

@@ -32,13 +32,13 @@ func refused(c net.Conn, err error) bool {
 	return err != nil && !(errors.As(err, &late) && late.Timeout())
 }
 
-func stranger(addr, proto string) (net.Conn, error) {
+func dialAnonymous(addr, proto string) (net.Conn, error) {
 	d := net.Dialer{Timeout: 5 * time.Second}
 	return tls.DialWithDialer(&d, "tcp", addr, &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, NextProtos: []string{proto}})
 }
 
 func TestAStrangerReachesTwoPaths(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a := w.add("n1", stack.RoleManager)
 	serveAll(t, a.Port)
 	a.HandleHTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -52,7 +52,7 @@ func TestAStrangerReachesTwoPaths(t *testing.T) {
 	}))
 	addr := a.Addr().String()
 	for _, proto := range []string{ProtoRaft, ProtoGRPC, "other", ""} {
-		if !refused(stranger(addr, proto)) {
+		if !refused(dialAnonymous(addr, proto)) {
 			t.Errorf("let in to %q", proto)
 		}
 	}
@@ -64,7 +64,7 @@ func TestAStrangerReachesTwoPaths(t *testing.T) {
 	}{
 		{"GET", RootPath, 0, 200},
 		{"POST", JoinPath, 100, 200},
-		{"POST", JoinPath, strangerBody + 1, 413},
+		{"POST", JoinPath, maxAnonymousBody + 1, 413},
 		{"POST", RootPath, 0, 403},
 		{"GET", JoinPath, 0, 403},
 		{"GET", "/cluster/v1/renew", 0, 403},
@@ -102,7 +102,7 @@ func TestAStrangerReachesTwoPaths(t *testing.T) {
 }
 
 func TestOnlyManagersReachTheLog(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a, b := w.add("n1", stack.RoleManager), w.add("n2", stack.RoleWorker)
 	serveAll(t, a.Port)
 	if !refused(b.Dial(t.Context(), "n1", ProtoRaft)) {
@@ -115,11 +115,11 @@ func TestOnlyManagersReachTheLog(t *testing.T) {
 }
 
 func TestCertificatesThatAreRefused(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a := w.add("n1", stack.RoleManager)
 	serveAll(t, a.Port)
 
-	other := newWorld(t) // another cluster with the same names
+	other := newTestCluster(t) // another cluster with the same names
 	foreign := other.add("n2", stack.RoleManager)
 	other.put("n1", a.Addr().String())
 	if _, err := foreign.Dial(t.Context(), "n1", ProtoGRPC); !errors.Is(err, dhow.ErrForbidden) {
@@ -162,7 +162,7 @@ func TestCertificatesThatAreRefused(t *testing.T) {
 }
 
 func TestARemovedNodeIsOut(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a, b := w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager)
 	for _, n := range []*node{a, b} {
 		serveAll(t, n.Port)
@@ -203,7 +203,7 @@ func TestARemovedNodeIsOut(t *testing.T) {
 // TestNoConnectionSlipsThroughARemoval: handshakes under way while a node is
 // removed and dropped end refused or dropped.
 func TestNoConnectionSlipsThroughARemoval(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a, b := w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager)
 	echo(t, a.Raft())
 	var wg sync.WaitGroup
@@ -257,7 +257,7 @@ func dialBlind(ctx context.Context, n *node, to string) (net.Conn, error) {
 }
 
 func TestHalfOpenConnectionsAreBounded(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a := w.add("n1", stack.RoleManager, func(c *Config) { c.MaxHandshakes = 8; c.HandshakeTimeout = 3 * time.Second })
 	b := w.add("n2", stack.RoleManager, func(c *Config) { c.DialTimeout = time.Minute })
 	a.HandleHTTP(http.HandlerFunc(whoami))
@@ -294,7 +294,7 @@ func TestHalfOpenConnectionsAreBounded(t *testing.T) {
 	if _, err := get(t.Context(), b.HTTPClient("n1"), "http://n1/"); err != nil {
 		t.Errorf("kept out for good: %v", err)
 	}
-	// Whoever said nothing is out.
+	// The silent connections have been closed.
 	silent[0].SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := silent[0].Read(make([]byte, 1)); err == nil || isTimeout(err) {
 		t.Errorf("a silent connection is kept: %v", err)
@@ -307,23 +307,23 @@ func isTimeout(err error) bool {
 }
 
 func TestStrangersAreBounded(t *testing.T) {
-	w := newWorld(t)
-	a := w.add("n1", stack.RoleManager, func(c *Config) { c.MaxStrangers = 8 })
+	w := newTestCluster(t)
+	a := w.add("n1", stack.RoleManager, func(c *Config) { c.MaxAnonymous = 8 })
 	b := w.add("n2", stack.RoleWorker)
 	a.HandleHTTP(http.HandlerFunc(whoami))
 	var kept []net.Conn
 	for range 4 {
-		c, err := stranger(a.Addr().String(), ProtoHTTP)
+		c, err := dialAnonymous(a.Addr().String(), ProtoHTTP)
 		if err != nil {
 			t.Fatal(err)
 		}
 		kept = append(kept, c)
 		defer c.Close()
 	}
-	for strangersOf(a) < 4 { // counted after the handshake
+	for anonymousOf(a) < 4 { // counted after the handshake
 		time.Sleep(time.Millisecond)
 	}
-	if !refused(stranger(a.Addr().String(), ProtoHTTP)) {
+	if !refused(dialAnonymous(a.Addr().String(), ProtoHTTP)) {
 		t.Error("a fifth of one source is let in")
 	}
 	if _, err := get(t.Context(), b.HTTPClient("n1"), "http://n1/"); err != nil {
@@ -332,7 +332,7 @@ func TestStrangersAreBounded(t *testing.T) {
 	for _, c := range kept[:3] {
 		c.Close()
 	}
-	for strangersOf(a) > 1 {
+	for anonymousOf(a) > 1 {
 		time.Sleep(time.Millisecond)
 	}
 	c := tlsClient(a.Addr().String(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{ProtoHTTP}}, time.Minute)
@@ -341,16 +341,16 @@ func TestStrangersAreBounded(t *testing.T) {
 	}
 }
 
-func strangersOf(n *node) int {
-	n.strangers.mu.Lock()
-	defer n.strangers.mu.Unlock()
-	return n.strangers.all
+func anonymousOf(n *node) int {
+	n.anonymous.mu.Lock()
+	defer n.anonymous.mu.Unlock()
+	return n.anonymous.total
 }
 
 // TestOneNodeHasSoManyConnections: a node that opens them without end runs into
 // its own bound, and the others do not notice.
 func TestOneNodeHasSoManyConnections(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a := w.add("n1", stack.RoleManager, func(c *Config) { c.MaxPerNode = 4 })
 	echo(t, a.GRPC())
 	greedy, other := w.add("n2", stack.RoleWorker), w.add("n3", stack.RoleWorker)
@@ -388,20 +388,20 @@ func TestOneNodeHasSoManyConnections(t *testing.T) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.made["n2"] > 4 || a.made["n3"] != 1 {
-		t.Errorf("%v", a.made)
+	if a.inbound["n2"] > 4 || a.inbound["n3"] != 1 {
+		t.Errorf("%v", a.inbound)
 	}
 }
 
-// twoPages is a book that was lied to about where a node is.
-type twoPages struct {
-	*world
-	lie string
+// wrongResolver returns a wrong address first and the right one as a fallback.
+type wrongResolver struct {
+	*testCluster
+	wrong string
 }
 
-func (b twoPages) Addr(string) (string, error) { return b.lie, nil }
-func (b twoPages) Others(node string) []string {
-	addr, err := b.world.Addr(node)
+func (b wrongResolver) Addr(string) (string, error) { return b.wrong, nil }
+func (b wrongResolver) Others(node string) []string {
+	addr, err := b.testCluster.Addr(node)
 	if err != nil {
 		return nil
 	}
@@ -411,7 +411,7 @@ func (b twoPages) Others(node string) []string {
 // TestALieAboutAnAddressKeepsNobodyApart: neither one that leads to another
 // node, nor one that leads nowhere.
 func TestALieAboutAnAddressKeepsNobodyApart(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a, liar := w.add("n1", stack.RoleManager), w.add("liar", stack.RoleWorker)
 	echo(t, a.GRPC())
 	hole, err := net.Listen("tcp", "127.0.0.1:0") // accepts in the kernel and says nothing
@@ -420,7 +420,7 @@ func TestALieAboutAnAddressKeepsNobodyApart(t *testing.T) {
 	}
 	defer hole.Close()
 	for what, lie := range map[string]string{"another node": liar.Addr().String(), "nobody": "127.0.0.1:1", "silence": hole.Addr().String()} {
-		b := w.add("asks"+strings.Fields(what)[0], stack.RoleManager, func(c *Config) { c.Resolver = twoPages{w, lie} })
+		b := w.add("asks"+strings.Fields(what)[0], stack.RoleManager, func(c *Config) { c.Resolver = wrongResolver{w, lie} })
 		if got, err := greeting(mustDial(t, b.Port, "n1", ProtoGRPC)); err != nil || !strings.HasPrefix(got, b.id) {
 			t.Errorf("%s: %q, %v", what, got, err)
 		}

@@ -45,7 +45,7 @@ func traffic(t *testing.T, nodes []*node) (stop func() int64) {
 }
 
 func TestRenewalWhileConnectionsAreInUse(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	a, b := w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager)
 	for _, n := range []*node{a, b} {
 		n.HandleHTTP(http.HandlerFunc(whoami))
@@ -72,7 +72,7 @@ func TestRenewalWhileConnectionsAreInUse(t *testing.T) {
 // after the other, twice, under traffic. Machines join meanwhile, with the token
 // of before and the one of after.
 func TestRotationWithoutARefusedConnection(t *testing.T) {
-	w := newWorld(t)
+	w := newTestCluster(t)
 	nodes := []*node{w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager), w.add("n3", stack.RoleWorker)}
 	for _, n := range nodes {
 		n.HandleHTTP(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
@@ -159,7 +159,7 @@ func getPost(ctx context.Context, c *http.Client, url string) (string, error) {
 }
 
 func TestJoinClientTellsNobodyElse(t *testing.T) {
-	w, other := newWorld(t), newWorld(t)
+	w, other := newTestCluster(t), newTestCluster(t)
 	a, evil := w.add("n1", stack.RoleManager), other.add("n1", stack.RoleManager)
 	var asked atomic.Int32
 	// Shows the right root, which anybody may have, with a certificate of its own.
