@@ -23,12 +23,12 @@ import (
 // runAgent runs the tasks that a cluster has for this node.
 func (n *node) runAgent(ctx context.Context, self, cluster string, source agent.Source) error {
 	return agent.New(agent.Config{
-		Node: self, Cluster: cluster, Source: source, Engine: n.mindful(false), Images: n.images,
+		Node: self, Cluster: cluster, Source: source, Engine: n.guardedEngine(false), Images: n.images,
 		Volumes: stackVolumes{n.volumes}, Events: n.bus, Log: n.cfg.Log.With("part", "agent"),
 	}).Run(ctx)
 }
 
-// dropTasks removes the containers of a cluster's tasks, with their grace to stop.
+// dropTasks stops the containers of a cluster's tasks gracefully and removes them.
 func (n *node) dropTasks(ctx context.Context, cluster string) error {
 	list, err := n.engine.List(ctx, runtime.Filter{All: true, Labels: map[string]string{agent.LabelCluster: cluster}})
 	if err != nil {
@@ -37,7 +37,7 @@ func (n *node) dropTasks(ctx context.Context, cluster string) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for _, c := range list {
 		g.Go(func() error {
-			err := ignore(n.mindful(true).Stop(ctx, c.ID, "", nil), runtime.ErrNotModified, runtime.ErrNotFound)
+			err := ignore(n.guardedEngine(true).Stop(ctx, c.ID, "", nil), runtime.ErrNotModified, runtime.ErrNotFound)
 			if err == nil {
 				err = ignore(n.engine.Remove(ctx, c.ID, runtime.RemoveOptions{Force: true}), runtime.ErrNotFound)
 			}
@@ -50,14 +50,14 @@ func (n *node) dropTasks(ctx context.Context, cluster string) error {
 	return g.Wait()
 }
 
-// inventory tells which images and volumes this node has.
+// inventory lists this node's images and volumes.
 func (n *node) inventory() (images, volumes []string, err error) {
 	list, err := n.images.List(context.Background())
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, i := range list {
-		bare := []string{i.ID, i.Manifest} // a pin has no name
+		bare := []string{i.ID, i.Manifest} // pinned images are looked up without a name
 		for _, ref := range i.Digests {
 			if _, digest, ok := strings.Cut(ref, "@"); ok {
 				bare = append(bare, digest)
@@ -75,8 +75,8 @@ func (n *node) inventory() (images, volumes []string, err error) {
 	return slices.Compact(images), slices.Sorted(maps.Keys(names)), err
 }
 
-// tellInventory tells the cluster when this node has other images or volumes.
-func (n *node) tellInventory(ctx context.Context) error {
+// reportInventory updates the leader when this node's images or volumes change.
+func (n *node) reportInventory(ctx context.Context) error {
 	events := n.bus.Subscribe(ctx, time.Time{}, time.Time{})
 	for {
 		select {
@@ -95,8 +95,8 @@ func (n *node) tellInventory(ctx context.Context) error {
 	}
 }
 
-// imagePeers fits image.Peers: other nodes have images before there is a
-// cluster to ask for them.
+// imagePeers implements image.Peers. The image store opens before the cluster, so it
+// looks the cluster up on each call.
 type imagePeers struct{ n *node }
 
 func (p imagePeers) Peers(ctx context.Context, key string) []string {
@@ -108,8 +108,7 @@ func (p imagePeers) Peers(ctx context.Context, key string) []string {
 func (p imagePeers) Client(node string) *http.Client { return p.n.cluster.Client(node) }
 func (p imagePeers) Name(node string) string         { return p.n.cluster.Name(node) }
 
-// takeImage fits member.Config.TakeImage: nobody here needs the image, the cluster
-// wants it on a second node.
+// takeImage fetches an image from other nodes, because the leader wants a second copy.
 func (n *node) takeImage(ctx context.Context, i cluster.StackImage) error {
 	for _, key := range i.Keys() {
 		if _, err := n.images.Image(ctx, key, i.Platform); err == nil {
@@ -120,7 +119,7 @@ func (n *node) takeImage(ctx context.Context, i cluster.StackImage) error {
 	return err
 }
 
-// stackVolumes fits agent.Volumes.
+// stackVolumes implements agent.Volumes.
 type stackVolumes struct{ m *volumes.Manager }
 
 func (s stackVolumes) Ensure(ctx context.Context, v stack.Volume) error {

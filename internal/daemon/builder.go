@@ -14,9 +14,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// mostCache is what the build cache may use of a large disk; of a smaller one it
-// is a tenth.
-const mostCache = 10 << 30
+// maxBuildCache caps the build cache, which may otherwise use a tenth of the disk.
+const maxBuildCache = 10 << 30
 
 func (n *node) openBuilder(context.Context) error {
 	n.builder = build.New(build.Config{
@@ -25,7 +24,7 @@ func (n *node) openBuilder(context.Context) error {
 		Settings: build.Settings{
 			DataDir: filepath.Join(n.cfg.DataDir, "build"), RunDir: filepath.Join(n.cfg.RunDir, "build"), Version: n.cfg.Version,
 			Runtime: n.runtimePath(), CgroupParent: "/" + overlaynet.Mark(n.cfg.RunDir) + "-build",
-			Room: cacheRoom(n.cfg.DataDir), AtOnce: goruntime.NumCPU(), Content: filepath.Join(n.cfg.DataDir, "images", "content"),
+			Room: buildCacheLimit(n.cfg.DataDir), AtOnce: goruntime.NumCPU(), Content: filepath.Join(n.cfg.DataDir, "images", "content"),
 			Mirrors: n.cfg.Mirrors, InsecureRegistries: n.cfg.InsecureRegistries, CertsDirs: n.cfg.CertsDirs,
 		},
 	})
@@ -47,7 +46,7 @@ func (n *node) buildGateway() string {
 	return pool.Gateways()[0].Addr().String()
 }
 
-// runtimePath is of the OCI runtime that runs containers here.
+// runtimePath returns the path of the default OCI runtime.
 func (n *node) runtimePath() string {
 	name := n.cfg.DefaultRuntime
 	if name == "" {
@@ -59,16 +58,16 @@ func (n *node) runtimePath() string {
 	return name
 }
 
-func cacheRoom(dir string) int64 {
+func buildCacheLimit(dir string) int64 {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
-		return mostCache
+		return maxBuildCache
 	}
-	return min(mostCache, int64(fs.Blocks)*fs.Bsize/10) //nolint:gosec // no disk has so many blocks
+	return min(maxBuildCache, int64(fs.Blocks)*fs.Bsize/10) //nolint:gosec // no disk has so many blocks
 }
 
-// buildNetworks put each RUN into the default network, where it has names and a
-// way out.
+// buildNetworks attaches each RUN step to the default network, which gives it DNS
+// and outbound access.
 type buildNetworks struct{ network *overlaynet.Manager }
 
 func (b buildNetworks) Open(ctx context.Context, id string) (build.Sandbox, error) {

@@ -20,12 +20,12 @@ const (
 	DefaultGroup   = "dhow"
 )
 
-// Config of a daemon.
+// Config configures a daemon.
 type Config struct {
 	DataDir string // survives a reboot: state, containers, images, volumes
 	RunDir  string // sockets, bundles, namespaces: may be lost at a reboot
 	Socket  string // "": RunDir/dhow.sock
-	Group   string // of the socket; a group that does not exist leaves it to root
+	Group   string // owns the socket; root if the group does not exist
 
 	Shim           string            // path of dhow-shim; "": beside this program, then PATH
 	Runtimes       map[string]string // OCI runtimes by name: path
@@ -34,17 +34,17 @@ type Config struct {
 
 	Mirrors            map[string][]string // registry host -> base URLs asked first
 	InsecureRegistries []string
-	CertsDirs          []string // with HOST/ca.crt of registries; nil: the usual ones
+	CertsDirs          []string // directories with a HOST/ca.crt per registry; nil: the defaults
 	AddressPools       []string // "10.100.0.0/16,24": base and size of each subnet
 	DNSForward         []string // "corp.example=10.0.0.53,10.0.0.54": resolvers that know a domain's names
 
 	Labels     map[string]string // engine labels, for placement
-	Generic    map[string]int64  // what else this machine has for tasks, by kind: gpu, license
-	GossipPort int               // where nodes tell each other who is alive; 0: the default
+	Generic    map[string]int64  // generic resources by kind, such as gpu or license
+	GossipPort int               // 0: the default
 
 	Version string
 	Log     *slog.Logger
-	Ready   func() // called when the socket answers; nil: nobody wants to know
+	Ready   func() // called once the socket accepts requests; may be nil
 }
 
 func (c Config) withDefaults() (Config, error) {
@@ -100,7 +100,7 @@ func executable(path string) bool {
 	return err == nil && st.Mode().IsRegular() && st.Mode()&0o111 != 0
 }
 
-// forward parses DNSForward; a domain that is there again has more resolvers.
+// forward parses DNSForward. Repeating a domain adds resolvers to it.
 func (c Config) forward() (map[string][]string, error) {
 	out := map[string][]string{}
 	for _, text := range c.DNSForward {
@@ -118,7 +118,7 @@ func (c Config) forward() (map[string][]string, error) {
 	return out, nil
 }
 
-// pools parses AddressPools; none gives the default ones.
+// pools parses AddressPools, or returns the default pools if it is empty.
 func (c Config) pools() ([]ipam.Pool, error) {
 	if len(c.AddressPools) == 0 {
 		return ipam.DefaultPools(), nil

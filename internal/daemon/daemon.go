@@ -70,13 +70,13 @@ func (n *node) run(ctx context.Context, l net.Listener, started time.Time) error
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return named("cluster", n.runCluster(ctx)) })
-	g.Go(func() error { return named("inventory", n.tellInventory(ctx)) })
-	g.Go(func() error { return named("room", n.keepRoom(ctx)) })
-	g.Go(func() error { return named("images", n.clearImages(ctx)) })
+	g.Go(func() error { return named("inventory", n.reportInventory(ctx)) })
+	g.Go(func() error { return named("room", n.watchDisk(ctx)) })
+	g.Go(func() error { return named("images", n.runImageGC(ctx)) })
 	g.Go(func() error { return named("facts", n.tellFacts(ctx)) })
 	g.Go(func() error { return named("volumes", n.setAside(ctx)) })
 	g.Go(func() error { return named("network", n.network.Run(ctx)) })
-	g.Go(func() error { return named("network events", n.tellNetworks(ctx)) })
+	g.Go(func() error { return named("network events", n.publishNetworkEvents(ctx)) })
 	ectx, letGo := context.WithCancel(context.WithoutCancel(ctx)) // of the engine, which backups need to their end
 	g.Go(func() error {
 		defer letGo()
@@ -129,7 +129,7 @@ func (n *node) api(started time.Time) server.Config {
 		host = "localhost"
 	}
 	return server.Config{
-		Engine: n.mindful(true), Images: n.images, Volumes: n.volumes, Networks: n.cluster, Stacks: n.cluster, Cluster: n.cluster,
+		Engine: n.guardedEngine(true), Images: n.images, Volumes: n.volumes, Networks: n.cluster, Stacks: n.cluster, Cluster: n.cluster,
 		Backups: n.backups, Builder: n.builder, Bus: n.bus, Log: n.cfg.Log.With("part", "api"), Layers: n.layers, Shutdown: n.shutdown, Host: newHostCheck(),
 		Facts: server.Facts{
 			NodeID: n.cluster.Self(), Hostname: host, Version: n.cfg.Version, DataDir: n.cfg.DataDir, RunDir: n.cfg.RunDir,

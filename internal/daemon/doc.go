@@ -6,5 +6,5 @@
 //
 // Two daemons on one machine have different data and run directories and
 // usually different network namespaces; a lock on each directory keeps them
-// apart. Nothing here decides anything: the parts do.
+// apart. This package only wires; policy belongs to the parts.
 package daemon

@@ -13,8 +13,8 @@ import (
 	"github.com/dhow-project/dhow/volumes/local"
 )
 
-// hostCheck fits cluster.HostCheck: what the drivers would refuse later is
-// refused before anything changes.
+// hostCheck rejects mounts, devices and volumes that the drivers would reject later,
+// before a deployment changes anything.
 type hostCheck struct {
 	binds *bind.Maker
 	local *local.Driver
@@ -50,7 +50,7 @@ func (h hostCheck) CheckVolume(v stack.Volume) stack.Problems {
 	return nil
 }
 
-// problem leaves out the kind of error, which the place says already.
+// problem converts err and drops its ErrInvalid suffix, which a Problem implies.
 func problem(err error, path string, args ...any) stack.Problem {
 	text := err.Error()
 	if errors.Is(err, runtime.ErrInvalid) {

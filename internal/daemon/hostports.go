@@ -12,21 +12,22 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// portsTaken says which of the host ports a process of this machine has. What
-// this daemon holds itself is a container's: its stack may be giving it up.
+// portsTaken returns a message for each listed port that a host process has bound.
+// It ignores ports that this daemon holds for containers, because the deployment may
+// release them.
 func portsTaken(ports overlaynet.Ports, list []stack.Port) (out []string) {
 	own := fmt.Sprintf("(pid %d)", os.Getpid())
 	for _, p := range list {
 		for _, f := range frontends(p) {
 			held, err := ports.Reserve(f)
 			if err == nil {
-				held.Close() // it only listened
+				held.Close() // only a probe
 				continue
 			}
 			var taken *overlaynet.PortTaken
 			if errors.As(err, &taken) && !strings.HasSuffix(taken.Holder, own) {
 				out = append(out, taken.Error())
-				break // the other family says the same
+				break // one message covers both address families
 			}
 		}
 	}

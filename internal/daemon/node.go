@@ -59,7 +59,7 @@ func open(ctx context.Context, cfg Config) (*node, error) {
 		{"images", n.openImages}, {"volumes", n.openVolumes}, {"cluster", n.openCluster},
 		{"network", n.openNetwork}, {"engine", n.openEngine}, {"builder", n.openBuilder},
 	} {
-		if err := readable(cfg, step.name, func() error { return step.open(ctx) }); err != nil {
+		if err := catchCorruption(cfg, step.name, func() error { return step.open(ctx) }); err != nil {
 			return nil, errors.Join(fmt.Errorf("open %s: %w", step.name, err), n.close())
 		}
 	}
@@ -141,7 +141,7 @@ func (n *node) openCluster(ctx context.Context) (err error) {
 			Log: log, Subnets: subnets{pools: pools, avoid: n.links.Avoid}, Images: n.images, Resolver: n.images, Volumes: volumeNames{n.volumes}, Host: newHostCheck(),
 			DrainGrace: cluster.DefaultDrainGrace,
 		},
-		Agent: n.runAgent, Lease: filepath.Join(n.cfg.RunDir, "lease"), Drop: n.dropTasks, Inventory: n.inventory, TakeImage: n.takeImage, Ours: virtual,
+		Agent: n.runAgent, Lease: filepath.Join(n.cfg.RunDir, "lease"), Drop: n.dropTasks, Inventory: n.inventory, TakeImage: n.takeImage, Ours: isContainerInterface,
 		PortsTaken: func(list []stack.Port) []string { return portsTaken(n.ports, list) },
 		MTU:        n.links.MTUOf, Ranges: n.links.Avoid, Addrs: n.links.Addrs, Problems: n.problems,
 		Plain: func() []string { return n.network.Plain() },
@@ -152,9 +152,9 @@ func (n *node) openCluster(ctx context.Context) (err error) {
 	return err
 }
 
-// virtual tells the interfaces that programs like this one make for containers:
-// no other machine is reached by their addresses.
-func virtual(name string) bool {
+// isContainerInterface recognises the interfaces that container engines create.
+// Their addresses are of no use to other machines.
+func isContainerInterface(name string) bool {
 	for _, prefix := range []string{"dh", "docker", "br-", "veth", "cni", "virbr"} {
 		if strings.HasPrefix(name, prefix) {
 			return true
@@ -220,17 +220,18 @@ func (n *node) openEngine(ctx context.Context) (err error) {
 		return err
 	}
 	n.backups = backup.New(backup.Config{
-		Volumes: n.volumes, Users: quiet{n.engine}, DataDir: n.cfg.DataDir,
+		Volumes: n.volumes, Users: backupUsers{n.engine}, DataDir: n.cfg.DataDir,
 		Engines: map[string]backup.Opener{"file": dirrepo.Open}, Log: n.cfg.Log.With("part", "backup"),
 	})
 	return nil
 }
 
-// quiet fits backup.Users: what is gone, or already as wanted, is no error.
-type quiet struct{ e *engine.Engine }
+// backupUsers implements backup.Users. A container that is gone or already in the
+// wanted state is not an error.
+type backupUsers struct{ e *engine.Engine }
 
-func (q quiet) Running(ctx context.Context, id string) (bool, error) {
-	c, err := q.e.Settled(ctx, id)
+func (u backupUsers) Running(ctx context.Context, id string) (bool, error) {
+	c, err := u.e.Settled(ctx, id)
 	if errors.Is(err, runtime.ErrNotFound) {
 		return false, nil
 	}
@@ -240,33 +241,33 @@ func (q quiet) Running(ctx context.Context, id string) (bool, error) {
 	return c.State.Status == runtime.Running, nil
 }
 
-func (q quiet) Pause(ctx context.Context, id string) error { return q.e.Pause(ctx, id) }
+func (u backupUsers) Pause(ctx context.Context, id string) error { return u.e.Pause(ctx, id) }
 
-func (q quiet) Unpause(ctx context.Context, id string) error {
-	c, err := q.e.Inspect(ctx, id)
+func (u backupUsers) Unpause(ctx context.Context, id string) error {
+	c, err := u.e.Inspect(ctx, id)
 	if errors.Is(err, runtime.ErrNotFound) || err == nil && c.State.Status != runtime.Paused {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return q.e.Unpause(ctx, id)
+	return u.e.Unpause(ctx, id)
 }
 
 // Stop gives a container its own stop_grace_period.
-func (q quiet) Stop(ctx context.Context, id string) error {
-	return ignore(q.e.Stop(ctx, id, "", nil), runtime.ErrNotModified, runtime.ErrNotFound)
+func (u backupUsers) Stop(ctx context.Context, id string) error {
+	return ignore(u.e.Stop(ctx, id, "", nil), runtime.ErrNotModified, runtime.ErrNotFound)
 }
 
 // Start waits for another volume of the container that is kept still.
-func (q quiet) Start(ctx context.Context, id string) error {
-	err := volumes.Patiently(ctx, func(*volumes.BusyError) {}, func() error { return q.e.Start(ctx, id) })
+func (u backupUsers) Start(ctx context.Context, id string) error {
+	err := volumes.Patiently(ctx, func(*volumes.BusyError) {}, func() error { return u.e.Start(ctx, id) })
 	return ignore(err, runtime.ErrNotModified, runtime.ErrNotFound)
 }
 
-// mindful is the engine for callers who wait, or who come again by themselves.
-func (n *node) mindful(waits bool) mindful {
-	return mindful{Engine: n.engine, volumes: n.volumes, log: n.cfg.Log.With("part", "engine"), waits: waits}
+// guardedEngine returns the engine for callers that wait for a backup, or that retry.
+func (n *node) guardedEngine(waits bool) guardedEngine {
+	return guardedEngine{Engine: n.engine, volumes: n.volumes, log: n.cfg.Log.With("part", "engine"), waits: waits}
 }
 
 func ignore(err error, fine ...error) error {

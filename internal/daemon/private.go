@@ -5,10 +5,10 @@ import (
 	"path/filepath"
 )
 
-// makePrivate makes what holds file systems of containers reachable for root
-// alone, also when an older daemon left it open. A container's root can make
-// setuid files there; a user of the host who could reach one would be root by
-// running it. The run directory itself stays passable: the socket lies in it.
+// makePrivate restricts the directories with container file systems to root, even if
+// an older daemon left them open. A container's root can create setuid files there,
+// and a host user who ran one would become root. The run directory stays traversable
+// because it holds the socket.
 func (c Config) makePrivate() error {
 	for _, dir := range []string{
 		filepath.Join(c.DataDir, "images"), filepath.Join(c.DataDir, "engine"), filepath.Join(c.DataDir, "volumes"),
@@ -17,7 +17,7 @@ func (c Config) makePrivate() error {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
 		}
-		if err := os.Chmod(dir, 0o700); err != nil { //nolint:gosec // root has to pass
+		if err := os.Chmod(dir, 0o700); err != nil { //nolint:gosec // a directory needs its execute bit
 			return err
 		}
 	}

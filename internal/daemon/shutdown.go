@@ -7,24 +7,24 @@ import (
 	"time"
 )
 
-// departure ends this machine's part in its cluster before the daemon ends:
-// containers that stop because the machine goes down still need names and networks.
+// departure stops the cluster node while the rest of the daemon still runs.
+// Containers that stop during a host shutdown still need DNS and networks.
 type departure struct {
-	ask   sync.Once
-	asked chan struct{} // closed when it is to leave
-	left  chan struct{} // closed when it has left, or the daemon ends
+	once      sync.Once
+	requested chan struct{} // closed by leave
+	left      chan struct{} // closed when the cluster node has stopped
 }
 
 func newDeparture() *departure {
-	return &departure{asked: make(chan struct{}), left: make(chan struct{})}
+	return &departure{requested: make(chan struct{}), left: make(chan struct{})}
 }
 
-// departTime is far more than it takes to leave, unless an operation hangs in the kernel.
-const departTime = 30 * time.Second
+// departTimeout is reached only if an operation hangs in the kernel.
+const departTimeout = 30 * time.Second
 
-// leave asks for it and reports whether it came about within limit.
+// leave requests the departure and reports whether it finished within limit.
 func (d *departure) leave(limit time.Duration) bool {
-	d.ask.Do(func() { close(d.asked) })
+	d.once.Do(func() { close(d.requested) })
 	select {
 	case <-d.left:
 		return true
@@ -33,13 +33,13 @@ func (d *departure) leave(limit time.Duration) bool {
 	}
 }
 
-// runCluster is this machine's part in its cluster, until ctx ends.
+// runCluster runs the cluster node until ctx ends or a departure is requested.
 func (n *node) runCluster(ctx context.Context) error {
 	inner, leave := context.WithCancel(ctx)
 	defer leave()
 	go func() {
 		select {
-		case <-n.departure.asked:
+		case <-n.departure.requested:
 			leave()
 		case <-inner.Done():
 		}
@@ -55,21 +55,20 @@ func (n *node) runCluster(ctx context.Context) error {
 	return nil
 }
 
-// shutdown stops all containers, because the machine goes down. In a cluster the
-// others take its tasks over first: they see a machine that is gone, not tasks
-// that failed. It goes on when whoever asked for it does not wait. Backups are
-// given up first: a signal wakes the containers that they have paused, which
-// would then write under them.
+// shutdown stops all containers for a host shutdown, even if the caller stops
+// waiting. It first cancels backups, because a stop signal would wake the containers
+// that they paused. It then withdraws from the cluster, so that the managers see a
+// lost node instead of failed tasks.
 func (n *node) shutdown(ctx context.Context) error {
 	n.cfg.Log.Info("this machine shuts down: its containers are stopped")
 	n.endBackups()
-	if !n.departure.leave(departTime) {
+	if !n.departure.leave(departTimeout) {
 		n.cfg.Log.Warn("this machine goes down without having left its cluster: something that it does there hangs")
 	}
 	return n.engine.Shutdown(context.WithoutCancel(ctx))
 }
 
-// endBackups gives up what has containers quiet, so that these go on.
+// endBackups cancels running backups, which resumes the containers that they quiesced.
 func (n *node) endBackups() {
 	ctx, cancel := context.WithTimeout(context.Background(), grace)
 	defer cancel()

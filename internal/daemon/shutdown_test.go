@@ -11,7 +11,7 @@ func TestADepartureIsNotWaitedForForEver(t *testing.T) {
 	if d.leave(time.Millisecond) {
 		t.Error("it has left, though nothing has ended")
 	}
-	<-d.asked
+	<-d.requested
 	close(d.left)
 	if !d.leave(time.Minute) {
 		t.Error("it has left, and is waited for")

@@ -16,16 +16,15 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// subnets chooses address ranges that meet neither another network nor what
-// the host itself reaches.
+// subnets chooses address ranges that overlap neither another network nor a host route.
 type subnets struct {
-	pools []ipam.Pool // none of a family: the default ones
+	pools []ipam.Pool // a family without a pool uses the defaults
 	avoid func() ([]netip.Prefix, error)
 }
 
-// Pick fits cluster.SubnetPicker: the subnets asked for, checked, and one
-// more from the pools for each family that is wanted and has none; for a network
-// that spans nodes also a range of virtual addresses for each family.
+// Pick validates the requested subnets and allocates one for each enabled family
+// that has none. An overlay network also gets a range of virtual addresses per
+// family.
 func (s subnets) Pick(want stack.Network, beside cluster.Beside) (cluster.Picked, error) {
 	var picked cluster.Picked
 	if want.Driver == "host" || want.Driver == "none" || want.Driver == "null" {
@@ -39,18 +38,18 @@ func (s subnets) Pick(want stack.Network, beside cluster.Beside) (cluster.Picked
 	if err != nil {
 		return picked, err
 	}
-	out, has, err := asked(want.Subnets, taken, avoid)
+	out, has, err := checkRequested(want.Subnets, taken, avoid)
 	if err != nil {
 		return picked, err
 	}
-	c := cutter{subnets: s, beside: beside, mesh: want.Name == stack.IngressNetwork, avoid: prefixesOf(avoid)}
-	for _, t := range append(taken, holdings(out)...) {
+	c := allocator{subnets: s, beside: beside, mesh: want.Name == stack.IngressNetwork, avoid: prefixesOf(avoid)}
+	for _, t := range append(taken, usedRanges(out)...) {
 		c.taken = append(c.taken, t.prefix)
 	}
 	for _, v6 := range []bool{false, true} {
 		wanted := v6 && want.EnableIPv6 || !v6 && (want.EnableIPv4 == nil || *want.EnableIPv4)
 		if wanted && !has[v6] {
-			p, err := c.cut(v6)
+			p, err := c.allocate(v6)
 			if err != nil {
 				return picked, err
 			}
@@ -62,7 +61,7 @@ func (s subnets) Pick(want stack.Network, beside cluster.Beside) (cluster.Picked
 	}
 	want.Subnets = picked.Subnets
 	if err := overlaynet.CheckNetwork(want); err != nil {
-		return picked, unnamed{err, "network " + want.Name + ": "}
+		return picked, trimmedError{err, "network " + want.Name + ": "}
 	}
 	if want.Name == stack.LocalNetwork || c.mesh {
 		return picked, nil
@@ -71,16 +70,16 @@ func (s subnets) Pick(want stack.Network, beside cluster.Beside) (cluster.Picked
 	return picked, err
 }
 
-// cutter cuts ranges from the pools for one network.
-type cutter struct {
+// allocator allocates the ranges of one network from the pools.
+type allocator struct {
 	subnets
 	beside cluster.Beside
-	mesh   bool // of addresses of nodes, not of containers
+	mesh   bool // the ingress network, whose addresses belong to nodes
 	taken  []netip.Prefix
 	avoid  []netip.Prefix
 }
 
-func (c *cutter) cut(v6 bool) (netip.Prefix, error) {
+func (c *allocator) allocate(v6 bool) (netip.Prefix, error) {
 	pools := c.family(v6, c.beside)
 	if c.mesh {
 		pools = widened(pools)
@@ -93,16 +92,16 @@ func (c *cutter) cut(v6 bool) (netip.Prefix, error) {
 }
 
 // virtual picks a range for each family of the subnets.
-func (c *cutter) virtual(list []stack.Subnet) (out []string, err error) {
+func (c *allocator) virtual(list []stack.Subnet) (out []string, err error) {
 	families := map[bool]bool{}
-	for _, h := range holdings(list) {
+	for _, h := range usedRanges(list) {
 		families[h.prefix.Addr().Is6()] = true
 	}
 	for _, v6 := range []bool{false, true} {
 		if !families[v6] {
 			continue
 		}
-		p, err := c.cut(v6)
+		p, err := c.allocate(v6)
 		if err != nil {
 			return nil, fmt.Errorf("range of virtual addresses: %w", err)
 		}
@@ -111,8 +110,7 @@ func (c *cutter) virtual(list []stack.Subnet) (out []string, err error) {
 	return out, nil
 }
 
-// meshBits is the size of the network between nodes where the pools have room
-// for it: 16,000 of them.
+// meshBits sizes the ingress network for 16,000 nodes, if the pools are large enough.
 const meshBits = 18
 
 func widened(pools []ipam.Pool) []ipam.Pool {
@@ -125,27 +123,27 @@ func widened(pools []ipam.Pool) []ipam.Pool {
 	return out
 }
 
-// avoided is what this machine and the others use themselves.
-func (s subnets) avoided(nodes map[string][]string) ([]holding, error) {
+// avoided returns the ranges that this host and the other nodes' hosts use.
+func (s subnets) avoided(nodes map[string][]string) ([]usedRange, error) {
 	own, err := s.avoid()
 	if err != nil {
 		return nil, err
 	}
-	var out []holding
+	var out []usedRange
 	for _, p := range own {
-		out = append(out, holding{p, "this host"})
+		out = append(out, usedRange{p, "this host"})
 	}
 	for _, name := range slices.Sorted(maps.Keys(nodes)) {
 		for _, text := range nodes[name] {
-			if p, err := netip.ParsePrefix(text); err == nil { // what it says of itself was checked
-				out = append(out, holding{p.Masked(), "node " + name})
+			if p, err := netip.ParsePrefix(text); err == nil { // validated when the node reported it
+				out = append(out, usedRange{p.Masked(), "node " + name})
 			}
 		}
 	}
 	return out, nil
 }
 
-func prefixesOf(list []holding) []netip.Prefix {
+func prefixesOf(list []usedRange) []netip.Prefix {
 	out := make([]netip.Prefix, len(list))
 	for i, h := range list {
 		out[i] = h.prefix
@@ -153,18 +151,17 @@ func prefixesOf(list []holding) []netip.Prefix {
 	return out
 }
 
-// unnamed is an error without the name of the network, which the caller adds.
-type unnamed struct {
+// trimmedError is an error without the name of the network, which the caller adds.
+type trimmedError struct {
 	error
 	prefix string
 }
 
-func (e unnamed) Error() string { return strings.TrimPrefix(e.error.Error(), e.prefix) }
-func (e unnamed) Unwrap() error { return e.error }
+func (e trimmedError) Error() string { return strings.TrimPrefix(e.error.Error(), e.prefix) }
+func (e trimmedError) Unwrap() error { return e.error }
 
-// asked checks the subnets that a person wrote down; has tells of which
-// families they are.
-func asked(in []stack.Subnet, taken, avoid []holding) (out []stack.Subnet, has map[bool]bool, err error) {
+// checkRequested validates the user's subnets. has records their families (true: IPv6).
+func checkRequested(in []stack.Subnet, taken, avoid []usedRange) (out []stack.Subnet, has map[bool]bool, err error) {
 	has = map[bool]bool{}
 	for _, sn := range in {
 		if sn.CIDR == "" {
@@ -197,7 +194,7 @@ func asked(in []stack.Subnet, taken, avoid []holding) (out []stack.Subnet, has m
 	return out, has, nil
 }
 
-// withGateways writes the default gateways down: the first address.
+// withGateways sets each missing gateway to the subnet's first address.
 func withGateways(list []stack.Subnet) ([]stack.Subnet, error) {
 	for i, sn := range list {
 		if sn.Gateway == "" {
@@ -211,45 +208,45 @@ func withGateways(list []stack.Subnet) ([]stack.Subnet, error) {
 	return list, nil
 }
 
-// holding is a range that somebody has.
-type holding struct {
+// usedRange is a prefix that is already in use.
+type usedRange struct {
 	prefix netip.Prefix
-	owner  string // a network, or who else
+	owner  string // a network, a node or this host
 }
 
-func holdings(list []stack.Subnet) (out []holding) {
+func usedRanges(list []stack.Subnet) (out []usedRange) {
 	for _, sn := range list {
 		if p, err := netip.ParsePrefix(sn.CIDR); err == nil {
-			out = append(out, holding{prefix: p})
+			out = append(out, usedRange{prefix: p})
 		}
 	}
 	return out
 }
 
-func prefixes(networks []stack.Network) (out []holding, err error) {
+func prefixes(networks []stack.Network) (out []usedRange, err error) {
 	for _, n := range networks {
 		for _, sn := range n.Subnets {
 			p, err := netip.ParsePrefix(sn.CIDR)
 			if err != nil {
 				return nil, fmt.Errorf("network %s: subnet %q: %w", n.Name, sn.CIDR, err)
 			}
-			out = append(out, holding{p, n.Name})
+			out = append(out, usedRange{p, n.Name})
 		}
 		for _, v := range n.Virtual {
 			p, err := netip.ParsePrefix(v)
 			if err != nil {
 				return nil, fmt.Errorf("network %s: range %q: %w", n.Name, v, err)
 			}
-			out = append(out, holding{p, n.Name})
+			out = append(out, usedRange{p, n.Name})
 		}
 	}
 	sort.Slice(out, func(i, j int) bool { return out[i].prefix.Addr().Less(out[j].prefix.Addr()) })
 	return out, nil
 }
 
-// family returns the pools of one family: those of the cluster and then the
-// configured ones, else the configured ones alone, else the default ones, which for IPv6 is the cluster's own
-// unique local range.
+// family returns the pools of one address family. It prefers the cluster's pools
+// followed by the daemon's, then the daemon's alone, then the defaults. The IPv6
+// default is the cluster's unique local range.
 func (s subnets) family(v6 bool, b cluster.Beside) []ipam.Pool {
 	seed := b.Seed
 	if seed == "" {
@@ -257,7 +254,7 @@ func (s subnets) family(v6 bool, b cluster.Beside) []ipam.Pool {
 	}
 	own := clusterPools(b)
 	if len(own) > 0 && !slices.Equal(s.pools, ipam.DefaultPools()) {
-		own = append(own, s.pools...) // how a person enlarges them later
+		own = append(own, s.pools...) // lets the user extend the cluster's pools
 	}
 	for _, pools := range [][]ipam.Pool{own, s.pools, ipam.DefaultPools(), {ipam.ULAPool(seed)}} {
 		var out []ipam.Pool
@@ -273,11 +270,11 @@ func (s subnets) family(v6 bool, b cluster.Beside) []ipam.Pool {
 	return nil
 }
 
-// clusterPools are those that a person gave the whole cluster.
+// clusterPools returns the pools in the cluster's settings.
 func clusterPools(b cluster.Beside) (out []ipam.Pool) {
 	for _, text := range b.Pools {
 		p, err := netip.ParsePrefix(text)
-		if err != nil { // was checked
+		if err != nil { // validated when it was set
 			continue
 		}
 		bits := b.Size
@@ -292,8 +289,7 @@ func clusterPools(b cluster.Beside) (out []ipam.Pool) {
 	return out
 }
 
-// machineID is what tells this machine from all others: machine-id(5), and
-// the host's name where there is none.
+// machineID returns machine-id(5), or the hostname if there is none.
 func machineID() string {
 	if b, err := os.ReadFile("/etc/machine-id"); err == nil && len(b) > 0 {
 		return string(b)

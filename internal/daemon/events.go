@@ -7,10 +7,9 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// tellNetworks publishes the creation and the removal of networks. They are
-// replicated state, which every node sees change, whoever changed it: one
-// look at each change is the only place where all of them pass.
-func (n *node) tellNetworks(ctx context.Context) error {
+// publishNetworkEvents publishes an event when a network is created or removed. It
+// compares snapshots, because the change may have been made on any node.
+func (n *node) publishNetworkEvents(ctx context.Context) error {
 	changed := n.cluster.Changed()
 	have := byID(n.cluster.Networks())
 	for {
@@ -36,7 +35,7 @@ func byID(list []stack.Network) map[string]stack.Network {
 	return out
 }
 
-// networkEvents are what happened between two looks.
+// networkEvents returns the events that lead from have to now.
 func networkEvents(have, now map[string]stack.Network) []runtime.Event {
 	var out []runtime.Event
 	for id, n := range have {

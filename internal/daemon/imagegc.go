@@ -1,0 +1,72 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	member "github.com/dhow-project/dhow/cluster/node"
+	"github.com/dhow-project/dhow/runtime"
+	"github.com/dhow-project/dhow/runtime/image"
+)
+
+const (
+	// imageGCDebounce delays a collection after a local image or container changes,
+	// because one deployment makes many changes.
+	imageGCDebounce = 3 * time.Second
+	// imageGCInterval is the time between collections without a local change; a stack
+	// can move on without this node. Each peer adds imageGCPerNode, because every node
+	// queries the leader.
+	imageGCInterval = 10 * time.Second
+	imageGCPerNode  = 100 * time.Millisecond
+	// imageGCTimeout bounds the wait for the leader.
+	imageGCTimeout = 10 * time.Second
+)
+
+// runImageGC removes deployed images that no stored revision uses, until ctx ends.
+func (n *node) runImageGC(ctx context.Context) error {
+	events := n.bus.Subscribe(ctx, time.Time{}, time.Time{})
+	timer := time.NewTimer(imageGCDebounce)
+	defer timer.Stop()
+	scheduled := false // further changes must not postpone a scheduled collection
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case e, ok := <-events:
+			if !ok { // it has lagged behind
+				events = n.bus.Subscribe(ctx, time.Time{}, time.Time{})
+			}
+			if !scheduled && (!ok || e.Type == "image" || e.Type == "container" && (e.Action == "create" || e.Action == "destroy")) {
+				scheduled = true
+				timer.Reset(imageGCDebounce)
+			}
+		case <-timer.C:
+			n.collectImages(ctx)
+			scheduled = false
+			timer.Reset(imageGCInterval + rand.N(imageGCInterval/4) + time.Duration(len(n.cluster.Peers()))*imageGCPerNode)
+		}
+	}
+}
+
+func (n *node) collectImages(ctx context.Context) {
+	gone, err := n.images.ClearOutdated(ctx)
+	if len(gone.Deleted) > 0 {
+		n.cfg.Log.Info("images of earlier deployments removed", "names", gone.Untagged, "bytes", gone.Reclaimed)
+	}
+	if err != nil && ctx.Err() == nil {
+		n.cfg.Log.Debug("images of earlier deployments stay for now", "err", err)
+	}
+}
+
+// stacksOfImages implements image.Config.Stacks.
+func (n *node) stacksOfImages(ctx context.Context, q image.StackQuestion) (image.StackAnswer, error) {
+	if n.cluster == nil {
+		return image.StackAnswer{}, errors.Join(errors.New("the cluster is not opened yet"), runtime.ErrUnavailable)
+	}
+	ctx, cancel := context.WithTimeout(ctx, imageGCTimeout)
+	defer cancel()
+	a, err := n.cluster.ImagesWanted(ctx, member.ImagesQuestion(q))
+	return image.StackAnswer(a), err
+}
