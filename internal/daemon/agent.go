@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -77,23 +76,10 @@ func (n *node) inventory() (images, volumes []string, err error) {
 
 // reportInventory updates the leader when this node's images or volumes change.
 func (n *node) reportInventory(ctx context.Context) error {
-	events := n.bus.Subscribe(ctx, time.Time{}, time.Time{})
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case e, ok := <-events:
-			if !ok {
-				events = n.bus.Subscribe(ctx, time.Time{}, time.Time{})
-				n.cluster.Refresh()
-				break
-			}
-			if e.Type == "image" || e.Type == "volume" {
-				n.cluster.Refresh()
-			}
-		}
-	}
+	return onEvents(ctx, n.bus, changesInventory, n.cluster.Refresh)
 }
+
+func changesInventory(e runtime.Event) bool { return e.Type == "image" || e.Type == "volume" }
 
 // imagePeers implements image.Peers. The image store opens before the cluster, so it
 // looks the cluster up on each call.

@@ -2,10 +2,30 @@ package daemon
 
 import (
 	"context"
+	"time"
 
 	"github.com/dhow-project/dhow/runtime"
+	"github.com/dhow-project/dhow/runtime/events"
 	"github.com/dhow-project/dhow/stack"
 )
+
+// onEvents calls wake for every event that matches, until ctx ends. If the bus drops
+// the subscription for lagging, onEvents subscribes again and then calls wake,
+// because a matching event may have been lost.
+func onEvents(ctx context.Context, bus *events.Bus, match func(runtime.Event) bool, wake func()) error {
+	for lagged := false; ctx.Err() == nil; lagged = true {
+		stream := bus.Subscribe(ctx, time.Time{}, time.Time{})
+		if lagged {
+			wake()
+		}
+		for e := range stream {
+			if match(e) {
+				wake()
+			}
+		}
+	}
+	return ctx.Err()
+}
 
 // publishNetworkEvents publishes an event when a network is created or removed. It
 // compares snapshots, because the change may have been made on any node.

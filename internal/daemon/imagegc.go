@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	member "github.com/dhow-project/dhow/cluster/node"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/image"
@@ -26,7 +28,26 @@ const (
 
 // runImageGC removes deployed images that no stored revision uses, until ctx ends.
 func (n *node) runImageGC(ctx context.Context) error {
-	events := n.bus.Subscribe(ctx, time.Time{}, time.Time{})
+	changed := make(chan struct{}, 1)
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return n.scheduleImageGC(ctx, changed) })
+	g.Go(func() error {
+		return onEvents(ctx, n.bus, changesImageUse, func() {
+			select {
+			case changed <- struct{}{}:
+			default:
+			}
+		})
+	})
+	return g.Wait()
+}
+
+func changesImageUse(e runtime.Event) bool {
+	return e.Type == "image" || e.Type == "container" && (e.Action == "create" || e.Action == "destroy")
+}
+
+// scheduleImageGC collects soon after a change, and periodically without one.
+func (n *node) scheduleImageGC(ctx context.Context, changed <-chan struct{}) error {
 	timer := time.NewTimer(imageGCDebounce)
 	defer timer.Stop()
 	scheduled := false // further changes must not postpone a scheduled collection
@@ -34,11 +55,8 @@ func (n *node) runImageGC(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case e, ok := <-events:
-			if !ok { // it has lagged behind
-				events = n.bus.Subscribe(ctx, time.Time{}, time.Time{})
-			}
-			if !scheduled && (!ok || e.Type == "image" || e.Type == "container" && (e.Action == "create" || e.Action == "destroy")) {
+		case <-changed:
+			if !scheduled {
 				scheduled = true
 				timer.Reset(imageGCDebounce)
 			}
