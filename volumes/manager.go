@@ -99,7 +99,7 @@ func (m *Manager) load() error {
 		name := e.Name()
 		if strings.HasPrefix(name, newPrefix) || strings.HasPrefix(name, trashPrefix) {
 			if err := fsx.RemoveTree(filepath.Join(m.root, name)); err != nil {
-				m.cfg.Log.Warn("leftover volume directory stays", "dir", name, "err", err)
+				m.cfg.Log.Warn("leftover volume directory stays", "dir", name, "error", err)
 			}
 			continue
 		}
@@ -116,7 +116,7 @@ func (m *Manager) loadVolume(name string) {
 	v, err := readMeta(dir, name)
 	if err != nil {
 		// Content without a definition is somebody's data: keep it reachable.
-		m.cfg.Log.Warn("volume has no readable definition, taken as a plain one", "volume", name, "err", err)
+		m.cfg.Log.Warn("volume has no readable definition, taken as a plain one", "volume", name, "error", err)
 		if !isDir(filepath.Join(dir, dataName)) {
 			return
 		}
@@ -136,7 +136,7 @@ func (m *Manager) loadVolume(name string) {
 // recoverSwap finishes an interrupted exchange of content.
 func (m *Manager) recoverSwap(e *entry) {
 	if err := swap.Recover(filepath.Join(e.dir, journalName)); err != nil {
-		m.cfg.Log.Error("volume recovery", "volume", e.v.Name, "err", err)
+		m.cfg.Log.Error("volume recovery", "volume", e.v.Name, "error", err)
 		return
 	}
 	e.recover = false

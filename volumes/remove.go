@@ -66,7 +66,7 @@ func (m *Manager) remove(ctx context.Context, name string, force bool) (int64, e
 		if !force {
 			return 0, fmt.Errorf("remove volume %s: %w", name, err)
 		}
-		m.cfg.Log.Warn("volume removed although its driver failed", "volume", name, "err", err)
+		m.cfg.Log.Warn("volume removed although its driver failed", "volume", name, "error", err)
 	}
 	trash := filepath.Join(m.root, trashPrefix+randomName()[:16])
 	if err := m.discard(e, trash); err != nil {

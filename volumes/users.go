@@ -73,7 +73,7 @@ func (m *Manager) loadUsers() error {
 		}
 		r := &record{}
 		if err := json.Unmarshal(data, r); err != nil || r.User != name {
-			m.cfg.Log.Warn("volume user record is unreadable, dropped", "user", name, "err", err)
+			m.cfg.Log.Warn("volume user record is unreadable, dropped", "user", name, "error", err)
 			os.Remove(filepath.Join(dir, f.Name()))
 			continue
 		}
@@ -135,7 +135,7 @@ func (m *Manager) Unmount(ctx context.Context, user string) error {
 		if !durable.Full(err) {
 			return err
 		}
-		m.cfg.Log.Warn("the disk is full: going on without a record", "container", shortID(user), "err", err)
+		m.cfg.Log.Warn("the disk is full: going on without a record", "container", shortID(user), "error", err)
 		m.users[user] = next // whoever starts next finds no mounts, and says so again
 	}
 	return nil

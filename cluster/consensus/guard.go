@@ -83,7 +83,7 @@ func (g *guard) result(err error) error {
 	}
 	g.unfit.Store(time.Now().Add(excused).UnixNano())
 	if g.written.Swap(false) {
-		g.log.Error("log cannot be written: this manager stores nothing until it can; is the disk full?", "err", err)
+		g.log.Error("log cannot be written: this manager stores nothing until it can; is the disk full?", "error", err)
 	}
 	return err
 }
@@ -155,7 +155,7 @@ func (g *guard) SetUint64(key []byte, n uint64) error {
 	for {
 		err := g.watched(func() error { return g.stable.SetUint64(key, n) })
 		if err != nil && !silent {
-			g.log.Error("term cannot be stored: keeping silent until it can", "err", err)
+			g.log.Error("term cannot be stored: keeping silent until it can", "error", err)
 			g.silent(true)
 			silent = true
 		}

@@ -63,7 +63,7 @@ func (s *store) spareLocked() {
 	}
 	s.spared = time.Now()
 	if err := keepSpare(s.dir); err != nil {
-		s.log.Debug("no spare segment of the log", "err", err)
+		s.log.Debug("no spare segment of the log", "error", err)
 	}
 }
 

@@ -40,7 +40,7 @@ func (n *node) watchDisk(ctx context.Context) error {
 func (n *node) reserve() {
 	for _, err := range []error{durable.Reserve(n.cfg.DataDir), n.images.Reserve()} {
 		if err != nil && !durable.Full(err) { // watchDisk reports a full disk
-			n.cfg.Log.Warn("no room in reserve for a full disk", "err", err)
+			n.cfg.Log.Warn("no room in reserve for a full disk", "error", err)
 		}
 	}
 }

@@ -74,7 +74,7 @@ func (n *node) collectImages(ctx context.Context) {
 		n.cfg.Log.Info("images of earlier deployments removed", "names", gone.Untagged, "bytes", gone.Reclaimed)
 	}
 	if err != nil && ctx.Err() == nil {
-		n.cfg.Log.Debug("images of earlier deployments stay for now", "err", err)
+		n.cfg.Log.Debug("images of earlier deployments stay for now", "error", err)
 	}
 }
 

@@ -8,11 +8,12 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/health"
 	"github.com/dhow-project/dhow/stack"
 	"github.com/dhow-project/dhow/volumes"
-	"golang.org/x/sys/unix"
 )
 
 // command runs a process in c to its end and returns its exit code and the
@@ -136,7 +137,7 @@ func (e *Engine) healthResult(c *container, r *run, h runtime.Health) {
 	connected, ready := c.st.Connected != nil, c.readyLocked()
 	c.mu.Unlock()
 	if err != nil {
-		e.log.Warn("health not saved", "container", c.name(), "err", err)
+		e.log.Warn("health not saved", "container", c.name(), "error", err)
 	}
 	if !changed {
 		return
@@ -148,7 +149,7 @@ func (e *Engine) healthResult(c *container, r *run, h runtime.Health) {
 	if replace {
 		e.spawn(func() {
 			if err := e.repair(c, r); err != nil {
-				e.log.Warn("unhealthy container not stopped", "container", c.name(), "err", err)
+				e.log.Warn("unhealthy container not stopped", "container", c.name(), "error", err)
 			}
 		})
 	}
@@ -202,7 +203,7 @@ func (e *Engine) postStart(ctx context.Context, c *container) error {
 		}
 		err = fmt.Errorf("container %s: post-start hook %d: %w", c.name(), i+1, err)
 		if killErr := e.killRun(ctx, c, r); killErr != nil {
-			e.log.Warn("container not ended after its hook", "container", c.name(), "err", killErr)
+			e.log.Warn("container not ended after its hook", "container", c.name(), "error", killErr)
 		}
 		return err
 	}
@@ -223,7 +224,7 @@ func (e *Engine) preStop(ctx context.Context, c *container, r *run, grace time.D
 	}
 	for i, h := range hooks {
 		if err := e.hook(ctx, c, r, h); err != nil {
-			e.log.Warn("pre-stop hook", "container", c.name(), "hook", i+1, "err", err)
+			e.log.Warn("pre-stop hook", "container", c.name(), "hook", i+1, "error", err)
 		}
 	}
 }

@@ -10,11 +10,12 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/shim"
 	"github.com/dhow-project/dhow/runtime/shim/lease"
 	"github.com/dhow-project/dhow/stack"
-	"golang.org/x/sync/errgroup"
 )
 
 // watch handles the end of r when it comes.
@@ -64,7 +65,7 @@ func (e *Engine) settle(c *container) shim.Exit {
 	}
 	exit, err := shim.Cleanup(context.Background(), dir)
 	if err != nil {
-		e.log.Error("container left behind by its shim", "container", c.name(), "err", err)
+		e.log.Error("container left behind by its shim", "container", c.name(), "error", err)
 		return shim.Exit{Code: 255, At: time.Now(), Error: err.Error()}
 	}
 	return exit
@@ -89,7 +90,7 @@ func (e *Engine) exited(ctx context.Context, c *container, r *run, exit shim.Exi
 		e.tellExit(c, r, exit)
 	}
 	if err := e.cleanup(ctx, c); err != nil {
-		e.log.Error("container not cleaned up", "container", c.name(), "err", err)
+		e.log.Error("container not cleaned up", "container", c.name(), "error", err)
 	}
 	if coveted {
 		e.tellExit(c, r, exit)
@@ -155,7 +156,7 @@ func (e *Engine) recordExit(c *container, exit shim.Exit) (again bool, delay tim
 	}
 	st.Connected, st.Sandbox = nil, nil
 	if err := e.saveLocked(c); err != nil {
-		e.log.Error("container state not saved", "container", c.rec.Name, "err", err)
+		e.log.Error("container state not saved", "container", c.rec.Name, "error", err)
 	}
 	return again, delay
 }

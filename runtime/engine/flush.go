@@ -60,7 +60,7 @@ func (s *store) synced(again map[string]bool, err error) {
 	switch {
 	case text == told:
 	case err != nil:
-		s.log.Error("records of containers are not safely on disk: tried again every second", "err", err)
+		s.log.Error("records of containers are not safely on disk: tried again every second", "error", err)
 	default:
 		s.log.Info("records of containers are safely on disk again")
 	}

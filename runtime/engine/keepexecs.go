@@ -36,7 +36,7 @@ func (e *Engine) keep(x *execs) {
 	rec.Spec.Env = nil
 	err := writeJSON(e.store.execPath(x.c.id, x.id), rec)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the container was removed meanwhile
-		e.log.Warn("exec not recorded", "container", x.c.name(), "exec", short(x.id), "err", err)
+		e.log.Warn("exec not recorded", "container", x.c.name(), "exec", short(x.id), "error", err)
 	}
 }
 
@@ -80,7 +80,7 @@ func (e *Engine) rejoin(x *execs, r *run) bool {
 	defer cancel()
 	s, err := r.client.Rejoin(ctx, x.id)
 	if err != nil {
-		e.log.Debug("exec not found again", "container", x.c.name(), "exec", short(x.id), "err", err)
+		e.log.Debug("exec not found again", "container", x.c.name(), "exec", short(x.id), "error", err)
 		return false
 	}
 	x.mu.Lock()

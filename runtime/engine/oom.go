@@ -164,7 +164,7 @@ func (e *Engine) watchOOM(c *container) (<-chan struct{}, func()) {
 			return wake, end
 		}
 		if !os.IsNotExist(err) { // it has ended already
-			e.log.Debug("no live oom events", "container", c.name(), "err", err)
+			e.log.Debug("no live oom events", "container", c.name(), "error", err)
 		}
 	}
 	return nil, func() {}

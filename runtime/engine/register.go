@@ -55,7 +55,7 @@ func (e *Engine) sweepStates(ctx context.Context, runs map[string]*found) {
 			rt = c.rec.Spec.Runtime
 		}
 		if err := e.deleteState(ctx, id, rt); err != nil {
-			e.log.Error("remains of a container", "container", short(id), "err", err)
+			e.log.Error("remains of a container", "container", short(id), "error", err)
 		}
 	}
 }

@@ -67,7 +67,7 @@ func (e *Engine) roomless(c *container, err error) bool {
 	if !durable.Full(err) {
 		return false
 	}
-	e.log.Warn("the disk is full: going on without a record", "container", c.rec.Name, "err", err)
+	e.log.Warn("the disk is full: going on without a record", "container", c.rec.Name, "error", err)
 	return true
 }
 
@@ -124,7 +124,7 @@ func (e *Engine) forget(c *container) {
 func (e *Engine) autoRemove(c *container) {
 	err := e.Remove(context.Background(), c.id, runtime.RemoveOptions{Volumes: true})
 	if err != nil && !errors.Is(err, runtime.ErrNotFound) && !errors.Is(err, runtime.ErrConflict) { // started again: it goes at its next end
-		e.log.Error("container not removed", "container", c.name(), "err", err)
+		e.log.Error("container not removed", "container", c.name(), "error", err)
 	}
 }
 

@@ -126,7 +126,7 @@ func (e *Engine) startAnew(c *container, r *run, why string) {
 		err = e.repair(c, r)
 	}
 	if err != nil {
-		e.log.Warn("container keeps what it shares with a process that has ended", "container", c.name(), "err", err)
+		e.log.Warn("container keeps what it shares with a process that has ended", "container", c.name(), "error", err)
 	}
 }
 
@@ -143,7 +143,7 @@ func (e *Engine) revive(c *container, why string) {
 	e.log.Info("container is started again", "container", c.rec.Name, "reason", why)
 	st.Status = runtime.Restarting
 	if err := e.saveLocked(c); err != nil {
-		e.log.Error("container state not saved", "container", c.rec.Name, "err", err)
+		e.log.Error("container state not saved", "container", c.rec.Name, "error", err)
 	}
 	c.touchLocked()
 	e.retryLocked(c, 0)

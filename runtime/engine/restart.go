@@ -87,7 +87,7 @@ func (e *Engine) restartNow(c *container) {
 		err = e.postStart(ctx, c)
 	}
 	if err != nil {
-		e.log.Warn("container not restarted", "container", c.name(), "err", err)
+		e.log.Warn("container not restarted", "container", c.name(), "error", err)
 	}
 }
 
@@ -146,7 +146,7 @@ func (e *Engine) attempt(ctx context.Context, c *container) error {
 	if again {
 		st.Status = runtime.Restarting
 		if saveErr := e.saveLocked(c); saveErr != nil {
-			e.log.Error("container state not saved", "container", c.rec.Name, "err", saveErr)
+			e.log.Error("container state not saved", "container", c.rec.Name, "error", saveErr)
 		}
 		e.retryLocked(c, delay)
 		c.mu.Unlock()

@@ -21,7 +21,7 @@ import (
 // half-done removals are finished, and what has no owner is swept.
 func (e *Engine) restore(ctx context.Context) error {
 	all, err := e.store.load(func(id string, err error) {
-		e.log.Error("container record", "id", id, "err", err)
+		e.log.Error("container record", "id", id, "error", err)
 	})
 	if err != nil {
 		return fmt.Errorf("containers: %w", err)
@@ -37,11 +37,11 @@ func (e *Engine) restore(ctx context.Context) error {
 	found := e.findRuns(ctx, all)
 	e.restoreNetworks(ctx, found)
 	if err := e.cfg.Volumes.Known(ctx, volumeUsers(all)); err != nil {
-		e.log.Error("volumes of earlier containers", "err", err)
+		e.log.Error("volumes of earlier containers", "error", err)
 	}
 	e.sweep(ctx, found)
 	if err := e.cfg.Images.SweepRootfs(ctx, e.store.has); err != nil {
-		e.log.Error("writable layers without a container", "err", err)
+		e.log.Error("writable layers without a container", "error", err)
 	}
 	for _, c := range all {
 		e.settleRestored(ctx, c, found[c.id])
@@ -140,13 +140,13 @@ func (e *Engine) reconnected(c *container) {
 	if c.st.Connected = nil; c.st.Sandbox != nil {
 		now, err := e.cfg.Networks.Rename(c.id, c.st.Sandbox.DNSNames)
 		if err != nil {
-			e.log.Error("network of a container whose state was lost", "container", c.rec.Name, "err", err)
+			e.log.Error("network of a container whose state was lost", "container", c.rec.Name, "error", err)
 		} else {
 			c.st.Connected = now
 		}
 	}
 	if err := e.saveLocked(c); err != nil {
-		e.log.Error("container state not saved", "container", c.rec.Name, "err", err)
+		e.log.Error("container state not saved", "container", c.rec.Name, "error", err)
 	}
 }
 
@@ -170,7 +170,7 @@ func (e *Engine) restoreNetworks(ctx context.Context, runs map[string]*found) {
 	}
 	// Those that get new addresses come last: what the others have is taken.
 	if err := e.cfg.Networks.Restore(ctx, append(have, unsure...)); err != nil {
-		e.log.Error("networks of running containers are not as they were", "err", err)
+		e.log.Error("networks of running containers are not as they were", "error", err)
 	}
 }
 
@@ -205,7 +205,7 @@ func (e *Engine) sweep(ctx context.Context, runs map[string]*found) {
 			continue
 		}
 		if err := e.sweepBundle(ctx, entry.Name()); err != nil {
-			e.log.Error("remains of a container", "bundle", entry.Name(), "err", err)
+			e.log.Error("remains of a container", "bundle", entry.Name(), "error", err)
 		}
 	}
 	e.sweepStates(ctx, runs)
@@ -245,7 +245,7 @@ func (e *Engine) settleRestored(ctx context.Context, c *container, f *found) {
 		e.adopt(c, f)
 	case f.junk:
 		if err := e.cleanup(ctx, c); err != nil {
-			e.log.Error("remains of a start", "container", c.rec.Name, "err", err)
+			e.log.Error("remains of a start", "container", c.rec.Name, "error", err)
 		}
 	default:
 		e.exited(ctx, c, nil, *f.exit)
@@ -262,7 +262,7 @@ func (e *Engine) wake(ctx context.Context, c *container, f *found) {
 	}
 	if f.state.Paused {
 		if err := f.client.Resume(ctx); err != nil {
-			e.log.Error("a container stays paused", "container", c.rec.Name, "err", err)
+			e.log.Error("a container stays paused", "container", c.rec.Name, "error", err)
 			return
 		}
 		f.state.Paused = false
@@ -337,7 +337,7 @@ const TaskLabel = "dhow.task"
 func (e *Engine) finishRemoval(c *container) {
 	err := e.Remove(context.Background(), c.id, runtime.RemoveOptions{Force: true})
 	if err != nil && !errors.Is(err, runtime.ErrNotFound) {
-		e.log.Error("removal not finished", "container", c.name(), "err", err)
+		e.log.Error("removal not finished", "container", c.name(), "error", err)
 	}
 }
 

@@ -96,7 +96,7 @@ func (e *Engine) wentDown(ctx context.Context, c *container, r *run) {
 	c.touchLocked()
 	c.mu.Unlock()
 	if err := e.cleanup(ctx, c); err != nil { // the disks want to be unmounted next
-		e.log.Error("container not cleaned up", "container", c.name(), "err", err)
+		e.log.Error("container not cleaned up", "container", c.name(), "error", err)
 	}
 	close(r.done)
 }

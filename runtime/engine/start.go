@@ -7,12 +7,13 @@ import (
 	"os"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/dhow-project/dhow/overlaynet"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/shim"
 	"github.com/dhow-project/dhow/runtime/shim/logs"
 	"github.com/dhow-project/dhow/volumes"
-	"golang.org/x/sync/errgroup"
 )
 
 // Start starts a container that does not run. A running one is ErrNotModified.
@@ -225,7 +226,7 @@ func (e *Engine) failed(c *container, cause error) {
 		st.Status = runtime.Exited
 	}
 	if err := e.saveLocked(c); err != nil {
-		e.log.Error("container state not saved", "container", c.rec.Name, "err", err)
+		e.log.Error("container state not saved", "container", c.rec.Name, "error", err)
 	}
 	auto := c.rec.Spec.AutoRemove
 	late := c.late
@@ -236,7 +237,7 @@ func (e *Engine) failed(c *container, cause error) {
 	for _, l := range late {
 		l.fail()
 	}
-	e.log.Warn("container could not be started", "container", c.name(), "err", cause)
+	e.log.Warn("container could not be started", "container", c.name(), "error", cause)
 	if auto {
 		e.spawn(func() { e.autoRemove(c) })
 	}

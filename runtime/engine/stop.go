@@ -8,8 +8,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/dhow-project/dhow/runtime"
 	"golang.org/x/sys/unix"
+
+	"github.com/dhow-project/dhow/runtime"
 )
 
 // defaultGrace is how long a container may take to stop.
@@ -105,7 +106,7 @@ func (e *Engine) stopRun(ctx context.Context, c *container, r *run, signal strin
 	e.serve(c, false) // before the process knows: it may close its socket at once
 	e.preStop(ctx, c, r, wait)
 	if err := e.signal(ctx, c, r, sig); err != nil {
-		e.log.Warn("stop signal not delivered", "container", c.name(), "signal", int(sig), "err", err)
+		e.log.Warn("stop signal not delivered", "container", c.name(), "signal", int(sig), "error", err)
 	}
 	select {
 	case <-r.done:
@@ -127,7 +128,7 @@ const killWait = 30 * time.Second
 // killRun kills the process and waits until the exit has been handled.
 func (e *Engine) killRun(ctx context.Context, c *container, r *run) error {
 	if err := e.signal(ctx, c, r, unix.SIGKILL); err != nil {
-		e.log.Warn("container not killed", "container", c.name(), "err", err)
+		e.log.Warn("container not killed", "container", c.name(), "error", err)
 	}
 	timer := time.NewTimer(killWait)
 	defer timer.Stop()

@@ -27,7 +27,7 @@ func (c *credentials) get(host string) (user, secret string, _ error) {
 	}
 	a, _, err := logins.Get(path, host)
 	if err != nil {
-		c.log.Warn("registry credentials", "host", host, "err", err)
+		c.log.Warn("registry credentials", "host", host, "error", err)
 	}
 	user, secret = split(a.Username, a.Password, a.IdentityToken)
 	c.mu.Lock()

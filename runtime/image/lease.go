@@ -48,7 +48,7 @@ func (l *lease) end(ctx context.Context) {
 	l.once.Do(func() {
 		err := l.store.leases.Delete(context.WithoutCancel(ctx), leases.Lease{ID: l.id})
 		if err != nil && !errdefs.IsNotFound(err) {
-			l.store.log.Warn("end lease", "lease", l.id, "err", err)
+			l.store.log.Warn("end lease", "lease", l.id, "error", err)
 		}
 		l.store.locks.Unlock("lease " + l.id)
 	})
@@ -98,7 +98,7 @@ func (s *Store) sweep() error {
 	if dirty {
 		s.work.Go(func() {
 			if _, err := s.collect(ctx); err != nil {
-				s.log.Warn("collect after restart", "err", err)
+				s.log.Warn("collect after restart", "error", err)
 			}
 		})
 	}

@@ -61,7 +61,7 @@ func (s lentNames) Get(ctx context.Context, name string) (images.Image, error) {
 		return i, err
 	}
 	if _, perr := s.Pull(ctx, name, runtime.PullOptions{NoRegistry: true, Anywhere: true, ForStack: true}); perr != nil {
-		s.log.Debug("no other node has the base of a build", "image", name, "err", perr)
+		s.log.Debug("no other node has the base of a build", "image", name, "error", perr)
 		return i, err // the registry may
 	}
 	return s.images.Get(ctx, name)
@@ -120,7 +120,7 @@ func (s *Store) takeOver(id, chain digest.Digest) {
 		_, err = s.collect(ctx) // who has removed it meanwhile could not remove these layers
 	}
 	if err != nil {
-		s.log.Warn("unpack image", "image", id, "err", err) // its first container tries again
+		s.log.Warn("unpack image", "image", id, "error", err) // its first container tries again
 	}
 }
 

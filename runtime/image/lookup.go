@@ -74,7 +74,7 @@ func (s *Store) groups(ctx context.Context) (map[digest.Digest]*group, error) {
 	for _, r := range records {
 		vs, err := s.variants(ctx, r.Target)
 		if err != nil {
-			s.log.Warn("image is incomplete", "image", familiar(r.Name), "err", err)
+			s.log.Warn("image is incomplete", "image", familiar(r.Name), "error", err)
 			continue
 		}
 		g := groups[vs[0].id()]

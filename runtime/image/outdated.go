@@ -102,7 +102,7 @@ func (s *Store) keptFor(ctx context.Context, groups map[digest.Digest]*group) ma
 	list := slices.Collect(maps.Values(groups))
 	a, err := s.askStacks(ctx, list)
 	if err != nil {
-		s.log.Warn("a prune keeps all images that stacks have had, as the cluster does not tell which they need", "err", err)
+		s.log.Warn("a prune keeps all images that stacks have had, as the cluster does not tell which they need", "error", err)
 	}
 	for _, g := range list {
 		st := g.standing(0, time.Now())

@@ -90,7 +90,7 @@ func (b *peerBlob) brokeOff(err error) error {
 	if b.tries >= triesPerBlob {
 		return fmt.Errorf("node %s broke off: %w", b.source.peers.Name(b.node), err)
 	}
-	b.source.store.log.Info("node broke off", "peer", b.node, "digest", b.desc.Digest, "offset", b.offset, "err", err)
+	b.source.store.log.Info("node broke off", "peer", b.node, "digest", b.desc.Digest, "offset", b.offset, "error", err)
 	return nil
 }
 

@@ -197,7 +197,7 @@ func (p *peerSource) judge(ctx context.Context, node string, d digest.Digest, er
 		return nil // the list of nodes was only a guess
 	}
 	p.store.near.heard(node, false)
-	p.store.log.Info("node does not send an image", "peer", node, "image", p.name, "digest", d, "err", err)
+	p.store.log.Info("node does not send an image", "peer", node, "image", p.name, "digest", d, "error", err)
 	return []error{&silentError{p.peers.Name(node), err.Error()}}
 }
 

@@ -293,7 +293,7 @@ func retry(ctx context.Context, f func() error) error {
 func (s *Store) abandon(ctx context.Context, l *lease) {
 	l.end(ctx)
 	if _, err := s.collect(context.WithoutCancel(ctx)); err != nil {
-		s.log.Warn("collect after failure", "err", err)
+		s.log.Warn("collect after failure", "error", err)
 	}
 }
 
@@ -302,7 +302,7 @@ func (s *Store) abandon(ctx context.Context, l *lease) {
 func (s *Store) abort(ctx context.Context, prefix string) {
 	partial, err := s.content.ListStatuses(ctx)
 	if err != nil {
-		s.log.Warn("list partial downloads", "err", err)
+		s.log.Warn("list partial downloads", "error", err)
 	}
 	for _, p := range partial {
 		if !strings.HasPrefix(p.Ref, prefix) {
@@ -314,7 +314,7 @@ func (s *Store) abort(ctx context.Context, prefix string) {
 		}
 		err = errors.Join(w.Close(), s.content.Abort(ctx, p.Ref))
 		if err != nil {
-			s.log.Warn("drop partial download", "ref", p.Ref, "err", err)
+			s.log.Warn("drop partial download", "ref", p.Ref, "error", err)
 		}
 	}
 }

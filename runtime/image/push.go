@@ -83,7 +83,7 @@ func (s *Store) push(ctx context.Context, name reference.NamedTagged, opt runtim
 		return runtime.Pushed{}, err
 	}
 	if err := s.setNames(ctx, []named{{record: f.record.Name, target: f.record.Target, pinned: f.record.Labels[pinnedLabel] != "", made: f.record.Labels[madeLabel] != "", origin: registryOrigin}}); err != nil {
-		s.log.Warn("remember that a registry has an image", "image", reference.FamiliarString(name), "err", err)
+		s.log.Warn("remember that a registry has an image", "image", reference.FamiliarString(name), "error", err)
 	}
 	s.log.Info("pushed image", "image", reference.FamiliarString(name), "digest", out.target.Digest)
 	s.publish("push", reference.FamiliarString(name), reference.FamiliarName(name))

@@ -72,7 +72,7 @@ func (h *server) serve(w http.ResponseWriter, r *http.Request) {
 	var p *problem
 	if !errors.As(err, &p) {
 		p = &problem{http.StatusInternalServerError, "UNKNOWN", err.Error()}
-		h.store.log.Warn("serve image", "path", r.URL.Path, "err", err)
+		h.store.log.Warn("serve image", "path", r.URL.Path, "error", err)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(p.status)

@@ -99,7 +99,7 @@ func (v *served) release(s *Store, h *holding) {
 		return
 	}
 	if _, err := s.collect(ctx); err != nil {
-		s.log.Warn("collect after serving", "err", err)
+		s.log.Warn("collect after serving", "error", err)
 	}
 }
 

@@ -114,7 +114,7 @@ func (s *Service) openKnown(ctx context.Context, open Opener, repo string, creat
 	engine, err := open(ctx, repo, create && used.IsZero())
 	if err == nil {
 		if err := s.known.note(dir, time.Now()); err != nil {
-			s.cfg.Log.Warn("repository not remembered", "repository", dir, "err", err)
+			s.cfg.Log.Warn("repository not remembered", "repository", dir, "error", err)
 		}
 		return engine, nil
 	}
