@@ -51,7 +51,8 @@ func (m *Manager) Still(ctx context.Context, name string) (users []string, relea
 	release = sync.OnceFunc(func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		if s.n--; s.n == 0 {
+		s.n--
+		if s.n == 0 {
 			close(s.free)
 			e.still = nil
 		}
@@ -117,7 +118,8 @@ func (m *Manager) Act(user string, names ...string) (done func(), err error) {
 	return sync.OnceFunc(func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		if a.n--; a.n == 0 {
+		a.n--
+		if a.n == 0 {
 			close(a.over)
 			delete(m.acts, user)
 		}

@@ -26,7 +26,8 @@ func portOf(number uint16, p stack.Port) port { return port{number, cmp.Or(p.Pro
 // mode, and those that were chosen.
 func (b *Books) claim(service string, spec *stack.Service, chosen []uint16) {
 	for _, p := range b.claimed[service] {
-		if delete(b.ports[p], service); len(b.ports[p]) == 0 {
+		delete(b.ports[p], service)
+		if len(b.ports[p]) == 0 {
 			delete(b.ports, p)
 		}
 	}

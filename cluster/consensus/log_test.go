@@ -176,7 +176,8 @@ func runAndKill(t *testing.T, dir string, n int) int {
 		if _, err := fmt.Sscanf(sc.Text(), "ok %d", &last); err != nil {
 			t.Errorf("writer: %s", sc.Text())
 		}
-		if lines++; lines == n {
+		lines++
+		if lines == n {
 			if err := cmd.Process.Kill(); err != nil {
 				t.Fatal(err)
 			}

@@ -91,7 +91,8 @@ func TestANewLeaderDecidesFromAllThatWasAcknowledged(t *testing.T) {
 		if errors.Is(err, ErrNotLeader) { // it has lost the lead at once
 			continue
 		}
-		if must(t, err); !has() {
+		must(t, err)
+		if !has() {
 			t.Fatalf("settled without %s", key)
 		}
 	}

@@ -19,7 +19,8 @@ func TestMissedNewsAreCaughtUp(t *testing.T) {
 		var all []*Gossip
 		for i := range 8 {
 			g := start(t, Config{Node: fmt.Sprint("n", i+1), Transport: n.host(), Tuning: tuning})
-			if all = append(all, g); i == 0 {
+			all = append(all, g)
+			if i == 0 {
 				continue
 			}
 			if err := g.Join(t.Context(), []string{all[0].Addr()}); err != nil {

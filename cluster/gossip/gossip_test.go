@@ -233,7 +233,8 @@ func TestOverTheKernel(t *testing.T) {
 			var all []*Gossip
 			for i := range 5 {
 				g := start(t, Config{Node: fmt.Sprint("n", i+1), Bind: net.JoinHostPort(host, "0")})
-				if all = append(all, g); i == 0 {
+				all = append(all, g)
+				if i == 0 {
 					continue
 				}
 				if err := g.Join(t.Context(), []string{all[0].Addr()}); err != nil {

@@ -301,7 +301,8 @@ func (v *view) ask(inv Inventory, now time.Time) (news bool) {
 // hold notes which volumes a node has from now on.
 func (v *view) hold(node string, volumes []string) {
 	for _, name := range v.seen[node].volumes {
-		if delete(v.have[name], node); len(v.have[name]) == 0 {
+		delete(v.have[name], node)
+		if len(v.have[name]) == 0 {
 			delete(v.have, name)
 		}
 	}

@@ -49,7 +49,8 @@ func start(t *testing.T, dir string) *Node {
 	go func() { ended <- n.Run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
-		if err := <-ended; ctx.Err() == nil {
+		err := <-ended
+		if ctx.Err() == nil {
 			t.Error(err)
 		}
 		if err := n.Close(); err != nil {
@@ -116,10 +117,10 @@ func TestKilledWhileEnteringAsManager(t *testing.T) {
 
 func TestKilledWhileLeaving(t *testing.T) {
 	for what, forget := range map[string][]string{
-		"nothing gone":           nil,
-		"state gone":             {"cluster"},
+		"nothing gone":                nil,
+		"state gone":                  {"cluster"},
 		"state and certificate gone":  {"cluster", "node/node.pem"},
-		"all but the last gone":  {"cluster", "node/node.pem", "node/seal.json", "node/assignments.json"},
+		"all but the last gone":       {"cluster", "node/node.pem", "node/seal.json", "node/assignments.json"},
 		"certificate gone, state not": {"node/node.pem"},
 	} {
 		for _, role := range []stack.Role{stack.RoleManager, stack.RoleWorker} {

@@ -39,7 +39,8 @@ func (l *connLimit) release(conn net.Conn) {
 	defer l.mu.Unlock()
 	src := sourceHost(conn)
 	l.total--
-	if l.sources[src]--; l.sources[src] == 0 {
+	l.sources[src]--
+	if l.sources[src] == 0 {
 		delete(l.sources, src)
 	}
 }
@@ -92,7 +93,8 @@ func (l *dialLimit) acquire(ctx context.Context, node string) (release func(), e
 func (l *dialLimit) unref(node string, n *dialSlots) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if n.users--; n.users == 0 {
+	n.users--
+	if n.users == 0 {
 		delete(l.nodes, node)
 	}
 }

@@ -239,7 +239,8 @@ func (p *Port) untrack(c *Conn) {
 	if !c.inbound || c.anonymous {
 		return
 	}
-	if p.inbound[c.peer.Node]--; p.inbound[c.peer.Node] == 0 {
+	p.inbound[c.peer.Node]--
+	if p.inbound[c.peer.Node] == 0 {
 		delete(p.inbound, c.peer.Node)
 	}
 }

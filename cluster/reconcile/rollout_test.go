@@ -204,7 +204,8 @@ func TestOrders(t *testing.T) {
 				m.round()
 				live := map[slotKey]int{}
 				for _, task := range m.of("web") {
-					if live[keyOf(task)]++; live[keyOf(task)] == 2 {
+					live[keyOf(task)]++
+					if live[keyOf(task)] == 2 {
 						both = both || task.Desired != stack.DesiredRemove && m.tasks[task.Replaces] != nil
 					}
 				}

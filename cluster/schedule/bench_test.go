@@ -60,7 +60,8 @@ func place(b *testing.B, c *Cluster, services int, f func(*stack.Service)) {
 		if a.Node == "" {
 			b.Fatal(a.Why)
 		}
-		if i++; i%40 == 0 {
+		i++
+		if i%40 == 0 {
 			old = append(old, t.ID)
 		}
 		if len(old) > 100 {

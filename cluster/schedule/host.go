@@ -31,7 +31,8 @@ func (h *host) take(n *need, by int64) {
 		if h.ports == nil {
 			h.ports = map[hostPort]int{}
 		}
-		if h.ports[p] += int(by); h.ports[p] == 0 {
+		h.ports[p] += int(by)
+		if h.ports[p] == 0 {
 			delete(h.ports, p)
 		}
 	}

@@ -122,7 +122,8 @@ func (c *Cluster) SetInventory(node string, inv Inventory) {
 		return
 	}
 	for image := range h.images {
-		if c.images[image]--; c.images[image] == 0 {
+		c.images[image]--
+		if c.images[image] == 0 {
 			delete(c.images, image)
 		}
 	}
@@ -257,7 +258,8 @@ func (sv *service) setOwn(h *host, was, now tally) {
 }
 
 func (sv *service) shun(h *host, by int32) {
-	if sv.shunned[h] += by; sv.shunned[h] == 0 {
+	sv.shunned[h] += by
+	if sv.shunned[h] == 0 {
 		delete(sv.shunned, h)
 	}
 }

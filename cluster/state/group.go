@@ -20,7 +20,8 @@ func (g *groups[G, K, T]) replace(e *edit, old, r *T) {
 	if old != nil {
 		if key, ok := g.of(old); ok && (r == nil || !g.stays(key, old, r)) {
 			c := g.own(e, key)
-			if c.tree.remove(e, g.inner.key(old)); c.tree.size == 0 {
+			c.tree.remove(e, g.inner.key(old))
+			if c.tree.size == 0 {
 				g.remove(e, key)
 			}
 		}

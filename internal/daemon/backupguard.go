@@ -30,7 +30,8 @@ func (g guardedEngine) Start(ctx context.Context, ref string) error {
 		// during the wait can be detected.
 		if c, err := g.Inspect(ctx, ref); err == nil && !g.waits {
 			done, err := g.volumes.Act(c.ID, volumesOf(c)...)
-			if done(); err != nil {
+			done()
+			if err != nil {
 				return err
 			}
 		}

@@ -23,7 +23,8 @@ func (s *Session) tell(ctx context.Context, reports []*report, has bool) {
 		if has {
 			r.containers++
 		}
-		if r.left--; r.left > 0 || r.containers == 0 {
+		r.left--
+		if r.left > 0 || r.containers == 0 {
 			continue
 		}
 		s.Say(r.service, r.text(s.names(r.order.Files), time.Since(r.begun)))

@@ -220,7 +220,8 @@ func (s *Session) delivered(ctx context.Context, d delivery) {
 	}
 	p.busy = false
 	if d.err != nil {
-		if p.failed++; p.failed == 1 && !s.Daemon.Gone(d.err) {
+		p.failed++
+		if p.failed == 1 && !s.Daemon.Gone(d.err) {
 			s.Say(p.Service, d.err.Error()+"; trying again")
 		}
 		p.next, p.reports = d.left.and(p.next), append(d.reports, p.reports...)

@@ -249,7 +249,8 @@ func TestGoneContainerIsLeftInPeace(t *testing.T) {
 		w.save("a=1")
 		time.Sleep(time.Second)
 		w.containers <- nil
-		if w.mu.Lock(); w.turned == 0 || w.turned > 10 {
+		w.mu.Lock()
+		if w.turned == 0 || w.turned > 10 {
 			t.Errorf("asked for %d times in a second", w.turned)
 		}
 		if len(w.said) > 0 {
@@ -289,7 +290,8 @@ func TestNewContainerIsNotRestartedForNothing(t *testing.T) {
 	})
 	w.save("a=2")
 	w.until("and both for the next change", func() bool { return len(w.did) >= 6 })
-	if slices.Sort(w.did); !slices.Equal(w.did, []string{"restart web1", "restart web2", "restart web3", "restart web3", "restarted web", "restarted web"}) {
+	slices.Sort(w.did)
+	if !slices.Equal(w.did, []string{"restart web1", "restart web2", "restart web3", "restart web3", "restarted web", "restarted web"}) {
 		t.Error(w.did)
 	}
 }

@@ -151,7 +151,8 @@ func For(path string, images []string) (map[string]stack.RegistryAuth, error) {
 			a, ok, err := get(cf, path, host)
 			mu.Lock()
 			defer mu.Unlock()
-			if errs = append(errs, err); ok {
+			errs = append(errs, err)
+			if ok {
 				out[host] = a
 			}
 		})

@@ -92,7 +92,8 @@ func (b *Builder) Dial(ctx context.Context) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if b.clients++; b.idle != nil {
+	b.clients++
+	if b.idle != nil {
 		b.idle.Stop()
 	}
 	return &client{Conn: conn, gone: sync.OnceFunc(b.oneLess)}, nil
@@ -164,7 +165,8 @@ func (c *client) CloseWrite() error {
 func (b *Builder) oneLess() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.clients--; b.clients > 0 || b.closed {
+	b.clients--
+	if b.clients > 0 || b.closed {
 		return
 	}
 	if b.idle == nil {

@@ -10,11 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dhow-project/dhow/runtime"
-	"github.com/dhow-project/dhow/stack"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
+
+	"github.com/dhow-project/dhow/runtime"
+	"github.com/dhow-project/dhow/stack"
 )
 
 func TestDecideRestart(t *testing.T) {
@@ -227,11 +228,13 @@ func TestFlushKeepsWhatCouldNotBeSynced(t *testing.T) {
 		t.Errorf("told %d times: %s", n, &log)
 	}
 	s.sync = syncPath
-	if s.flush(); len(s.dirty) > 0 || !strings.Contains(log.String(), "on disk again") {
+	s.flush()
+	if len(s.dirty) > 0 || !strings.Contains(log.String(), "on disk again") {
 		t.Errorf("to be synced: %v; %s", s.dirty, &log)
 	}
 	s.mark("removed")
-	if s.flush(); len(s.dirty) > 0 {
+	s.flush()
+	if len(s.dirty) > 0 {
 		t.Errorf("what was removed is to be synced: %v", s.dirty)
 	}
 }

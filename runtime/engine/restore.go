@@ -137,7 +137,8 @@ func (e *Engine) findUnsure(ctx context.Context, c *container, dir string) *foun
 func (e *Engine) reconnected(c *container) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.st.Connected = nil; c.st.Sandbox != nil {
+	c.st.Connected = nil
+	if c.st.Sandbox != nil {
 		now, err := e.cfg.Networks.Rename(c.id, c.st.Sandbox.DNSNames)
 		if err != nil {
 			e.log.Error("network of a container whose state was lost", "container", c.rec.Name, "error", err)

@@ -160,7 +160,8 @@ func lookBelow(name string, lowers []string) (seen fs.FileInfo, folders []string
 		if seen == nil {
 			seen = st
 		}
-		if folders = append(folders, p); opaque(p) {
+		folders = append(folders, p)
+		if opaque(p) {
 			return seen, folders
 		}
 	}

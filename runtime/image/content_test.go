@@ -160,7 +160,8 @@ func TestSavedIsWhatOthersRead(t *testing.T) {
 			}
 		}
 	}
-	if slices.Sort(tags); !slices.Equal(tags, []string{"all:1", "team/other:2"}) {
+	slices.Sort(tags)
+	if !slices.Equal(tags, []string{"all:1", "team/other:2"}) {
 		t.Errorf("tags %q", tags)
 	}
 	if _, err := exec.LookPath("skopeo"); err != nil {
@@ -241,7 +242,8 @@ func TestLayersAreFetchedTogether(t *testing.T) {
 		}
 		mu.Lock()
 		asked++
-		if most = max(most, asked); asked == 2 {
+		most = max(most, asked)
+		if asked == 2 {
 			close(two)
 		}
 		mu.Unlock()

@@ -51,7 +51,8 @@ func (k *keyedLocks) Unlock(key string) {
 func (k *keyedLocks) drop(key string, l *keyedLock) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if l.users--; l.users == 0 {
+	l.users--
+	if l.users == 0 {
 		delete(k.locks, key)
 	}
 }

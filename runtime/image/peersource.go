@@ -262,7 +262,8 @@ func (p *peerSource) fetchManifest(ctx context.Context, d ocispec.Descriptor) (i
 		if err == nil {
 			return p.fetchManifest(ctx, d)
 		}
-		if failed = err; ctx.Err() != nil {
+		failed = err
+		if ctx.Err() != nil {
 			return nil, err
 		}
 	}

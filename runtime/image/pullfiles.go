@@ -84,7 +84,8 @@ func projectFiles(ctx context.Context, f remotes.Fetcher, target ocispec.Descrip
 		if file.Name != path.Base(file.Name) {
 			return nil, fmt.Errorf("%q is no name for a file of a stack: %w", file.Name, runtime.ErrInvalid)
 		}
-		if left -= max(l.Size, 0); left < 0 {
+		left -= max(l.Size, 0)
+		if left < 0 {
 			return nil, fmt.Errorf("its files are larger than %d MiB: %w", maxProject>>20, runtime.ErrInvalid)
 		}
 		if file.Content, err = fetchSmall(ctx, f, l); err != nil {

@@ -224,7 +224,8 @@ func (t *sending) once(ctx context.Context, d ocispec.Descriptor) error {
 	defer blob.Close()
 	read := io.NewSectionReader(countedBlob{blob, d, t.progress}, 0, d.Size)
 	err = content.Copy(ctx, w, read, d.Size, d.Digest)
-	if closed := w.Close(); err == nil {
+	closed := w.Close()
+	if err == nil {
 		err = closed
 	}
 	return err

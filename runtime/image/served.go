@@ -112,7 +112,8 @@ func (v *served) dropLocked(h *holding) {
 				rest = append(rest, o)
 			}
 		}
-		if v.blobs[d] = rest; rest == nil {
+		v.blobs[d] = rest
+		if rest == nil {
 			delete(v.blobs, d)
 		}
 	}

@@ -13,11 +13,12 @@ import (
 	"testing"
 
 	"github.com/containerd/containerd/v2/pkg/cap"
-	"github.com/dhow-project/dhow/runtime"
-	"github.com/dhow-project/dhow/stack"
 	"github.com/google/go-cmp/cmp"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"pgregory.net/rapid"
+
+	"github.com/dhow-project/dhow/runtime"
+	"github.com/dhow-project/dhow/stack"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -174,7 +175,8 @@ func TestMergeEnv(t *testing.T) {
 		want := map[string]string{}
 		for _, kv := range slices.Concat(base, over) {
 			k, v, ok := strings.Cut(kv, "=")
-			if delete(want, k); ok {
+			delete(want, k)
+			if ok {
 				want[k] = v
 			}
 		}

@@ -262,7 +262,8 @@ func tempFile(dir, pattern string, data []byte) (string, error) {
 		return "", err
 	}
 	_, err = f.Write(data)
-	if cerr := f.Close(); err == nil {
+	cerr := f.Close()
+	if err == nil {
 		err = cerr
 	}
 	if err != nil {

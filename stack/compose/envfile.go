@@ -183,7 +183,8 @@ func (p *envParser) quoted(name, text string) error {
 	i := 1
 	for ; i < len(text) && text[i] != quote; i++ {
 		if text[i] == '\\' && i+1 < len(text) {
-			if i++; text[i] != quote {
+			i++
+			if text[i] != quote {
 				value = append(value, '\\')
 			}
 		}

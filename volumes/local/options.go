@@ -154,7 +154,8 @@ func ParseSize(s string) (int64, error) {
 	if err != nil || n <= 0 || n > math.MaxInt64>>shift {
 		return 0, invalid("size %q", s)
 	}
-	if n <<= shift; n < minSize {
+	n <<= shift
+	if n < minSize {
 		return 0, invalid("size %q is below 4 MiB", s)
 	}
 	return n, nil

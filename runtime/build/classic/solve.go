@@ -122,7 +122,8 @@ func forSession(ctx context.Context, c *client.Client, req *request, out *stream
 	told := make(chan error, 1)
 	go func() { told <- trace(ctx, c, ref, out) }()
 	resp, err := c.ControlClient().Solve(ctx, solve)
-	if lost := <-told; err == nil {
+	lost := <-told
+	if err == nil {
 		err = lost
 	}
 	if err != nil {

@@ -89,7 +89,8 @@ func readAll(b *bolt.Bucket) error {
 		if last != nil && bytes.Compare(last, k) >= 0 {
 			return errors.New("keys are out of order")
 		}
-		if last = k; v != nil {
+		last = k
+		if v != nil {
 			_ = bytes.Count(v, []byte{0}) // reads it
 			return nil
 		}

@@ -124,7 +124,8 @@ func (k *keeper) runtime(args []string, files [3]int, limit time.Duration, done 
 		}
 		syscall.Unlink(log)
 		done(text, err)
-		if k.jobs--; k.jobs == 0 {
+		k.jobs--
+		if k.jobs == 0 {
 			clear(k.strays)
 		}
 	}

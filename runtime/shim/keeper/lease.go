@@ -38,7 +38,8 @@ type watchdog struct {
 // there will be none.
 func (k *keeper) guard() error {
 	d := &watchdog{fd: -1}
-	if d.look(k.cfg.Lease); !lease.Running(d.end, lease.Now()) {
+	d.look(k.cfg.Lease)
+	if !lease.Running(d.end, lease.Now()) {
 		return errString(lease.Ended)
 	}
 	var err error

@@ -63,7 +63,8 @@ func Write(path string, end int64) error {
 		return err
 	}
 	n, err := syscall.Pwrite(fd, b[:], 0)
-	if closeErr := syscall.Close(fd); err == nil {
+	closeErr := syscall.Close(fd)
+	if err == nil {
 		err = closeErr
 	}
 	if err == nil && n != size {
