@@ -57,7 +57,7 @@ func decide(v *view, s *state.Stack, now time.Time, cfg *Config) *decision {
 	in.LeaseEnded, in.DrainGrace = cfg.LeaseEnded, cfg.DrainGrace
 	res := reconcile.Stack(in)
 	d := &decision{services: services, visited: len(in.Tasks), again: res.Again, global: hasGlobal(services)}
-	for _, name := range sortedKeys(res.Left) {
+	for _, name := range slices.Sorted(maps.Keys(res.Left)) {
 		c := state.Change{Left: &state.LeftChange{Stack: s.Name, Name: name, Left: res.Left[name]}}
 		if len(res.Left[name]) == 0 { // tasks remove them now
 			d.last = append(d.last, c)
@@ -233,7 +233,7 @@ func strangers(containers []*state.Endpoint, stackName string) bool {
 // heirless are the networks that stacks which are gone have left to s, and that
 // nobody uses after it.
 func heirless(snap *state.Snapshot, s *state.Stack) (names []string) {
-	for _, key := range sortedKeys(s.Spec.Networks) {
+	for _, key := range slices.Sorted(maps.Keys(s.Spec.Networks)) {
 		used := s.Spec.Networks[key]
 		n := snap.Network(used.Name)
 		if !used.External || n == nil || n.Name != used.Name || n.Network.Stack == "" || snap.Stack(n.Network.Stack) != nil {
@@ -258,5 +258,3 @@ func fileKeys(snap *state.Snapshot, stackName string) []state.Key {
 	}
 	return keys
 }
-
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -2,6 +2,8 @@ package loop
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/dhow-project/dhow/cluster/address"
@@ -169,13 +171,13 @@ func (l *Loop) follow(now time.Time) {
 		for _, t := range l.view.snap.NodeTasks(node) {
 			l.due.add(t.Stack)
 		}
-		for _, name := range sortedKeys(l.global) {
+		for _, name := range slices.Sorted(maps.Keys(l.global)) {
 			l.due.add(name)
 		}
 		room = true
 	}
 	if l.view.inventory(l.cfg.Inventory, now, len(l.pending) > 0) || touched.freed || room {
-		for _, name := range sortedKeys(l.pending) {
+		for _, name := range slices.Sorted(maps.Keys(l.pending)) {
 			l.due.soon(name, now, room)
 		}
 	}

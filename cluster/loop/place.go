@@ -1,6 +1,8 @@
 package loop
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/dhow-project/dhow/cluster/reconcile"
@@ -115,7 +117,7 @@ func (p *placer) volumes(spec *stack.Service) []schedule.Volume {
 			want.Node = rec.Node
 		} else {
 			p.view.fresh(p.has, p.now)
-			want.Nodes = sortedKeys(p.view.have[v.Name])
+			want.Nodes = slices.Sorted(maps.Keys(p.view.have[v.Name]))
 		}
 		out = append(out, want)
 	}
@@ -124,7 +126,7 @@ func (p *placer) volumes(spec *stack.Service) []schedule.Volume {
 
 // bind is the record of a volume that this stack declares.
 func (p *placer) bind(name, node string) *state.Volume {
-	for _, key := range sortedKeys(p.stack.Spec.Volumes) {
+	for _, key := range slices.Sorted(maps.Keys(p.stack.Spec.Volumes)) {
 		v := p.stack.Spec.Volumes[key]
 		if v.Name != name {
 			continue

@@ -42,10 +42,10 @@ func newModel(nodes ...string) *model {
 
 func (m *model) input() Input {
 	in := Input{Stack: "s", Nodes: m.nodes, Now: m.now}
-	for _, name := range sorted(m.services) {
+	for _, name := range slices.Sorted(maps.Keys(m.services)) {
 		in.Services = append(in.Services, *m.services[name])
 	}
-	for _, id := range sorted(m.tasks) {
+	for _, id := range slices.Sorted(maps.Keys(m.tasks)) {
 		in.Tasks = append(in.Tasks, m.tasks[id])
 	}
 	in.Past = func(service string) []*stack.Task { return m.past[service] }
@@ -53,8 +53,6 @@ func (m *model) input() Input {
 	in.LeaseEnded = func(node string) bool { return m.ended[node] }
 	return in
 }
-
-func sorted[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 // node changes a node.
 func (m *model) node(id string, f func(*stack.Node)) {
@@ -297,7 +295,7 @@ func (m *model) put(spec stack.Service, version uint64) *Service {
 
 // work lets all agents take one step; it reports whether any did.
 func (m *model) work() (moved bool) {
-	for _, id := range sorted(m.tasks) {
+	for _, id := range slices.Sorted(maps.Keys(m.tasks)) {
 		moved = m.obey(m.tasks[id], 0) || moved
 	}
 	return moved
@@ -323,7 +321,7 @@ func (m *model) set(service string, st stack.TaskStatus) {
 
 // of returns the tasks of a service, by ID.
 func (m *model) of(service string) (out []*stack.Task) {
-	for _, id := range sorted(m.tasks) {
+	for _, id := range slices.Sorted(maps.Keys(m.tasks)) {
 		if m.tasks[id].Service == service {
 			out = append(out, m.tasks[id])
 		}
@@ -336,11 +334,11 @@ func (m *model) String() string {
 	for _, n := range m.nodes {
 		fmt.Fprintf(&b, "%s down=%t %s\n", n.ID, n.Down, n.Availability)
 	}
-	for _, name := range sorted(m.services) {
+	for _, name := range slices.Sorted(maps.Keys(m.services)) {
 		s := m.services[name]
 		fmt.Fprintf(&b, "%s v%d %s mode=%s n=%d update=%+v\n", name, s.Version, s.Desired, s.Spec.Mode, s.Spec.Replicas, s.Update)
 	}
-	for _, id := range sorted(m.tasks) {
+	for _, id := range slices.Sorted(maps.Keys(m.tasks)) {
 		t := m.tasks[id]
 		fmt.Fprintf(&b, "%s %s.%d%s v%d node=%s %s state=%d serving=%d replaces=%s retry=%d %s\n", id, t.Service, t.Slot, t.Pin, t.Version, t.Node, t.Desired, t.Status.State, t.Serving/1e9, t.Replaces, t.Retry/1e9, t.Status.Message)
 	}

@@ -2,6 +2,8 @@ package reconcile
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -23,7 +25,7 @@ func newHistory() *history {
 // check holds at every moment.
 func (m *model) check(t *rapid.T, h *history) {
 	slots, processes := map[string]int{}, map[string]int{}
-	for _, id := range sorted(m.tasks) {
+	for _, id := range slices.Sorted(maps.Keys(m.tasks)) {
 		task := m.tasks[id]
 		key := fmt.Sprintf("%s.%d@%s", task.Service, task.Slot, task.Pin)
 		if h.desired[id] == stack.DesiredRemove && task.Desired != stack.DesiredRemove {
@@ -43,14 +45,14 @@ func (m *model) check(t *rapid.T, h *history) {
 			}
 		}
 	}
-	for _, n := range sorted(m.runs) {
+	for _, n := range slices.Sorted(maps.Keys(m.runs)) {
 		for id := range m.runs[n] {
 			if task := m.tasks[id]; task != nil {
 				processes[fmt.Sprintf("%s.%d@%s", task.Service, task.Slot, task.Pin)]++
 			}
 		}
 	}
-	for _, name := range sorted(m.services) {
+	for _, name := range slices.Sorted(maps.Keys(m.services)) {
 		s := m.services[name]
 		for key, n := range slots {
 			limit := 2
@@ -159,7 +161,7 @@ func (m *model) mutate(t *rapid.T, h *history) {
 	default:
 		m.now += rapid.SampledFrom([]int64{0, int64(time.Second), int64(time.Minute), -int64(time.Minute)}).Draw(t, "time")
 		m.cascade(t, h)
-		for _, id := range sorted(m.tasks) {
+		for _, id := range slices.Sorted(maps.Keys(m.tasks)) {
 			if rapid.Bool().Draw(t, "agent") {
 				m.obey(m.tasks[id], 0)
 			}
@@ -261,7 +263,7 @@ func TestConvergesAfterFaults(t *testing.T) {
 
 // counts checks what is left when all is calm.
 func (m *model) counts(t *rapid.T) {
-	for _, name := range sorted(m.services) {
+	for _, name := range slices.Sorted(maps.Keys(m.services)) {
 		s := m.services[name]
 		if s.Removing {
 			t.Fatalf("%s is still there:\n%s", name, m)

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"maps"
 	"slices"
 	"testing"
 
@@ -97,7 +98,7 @@ func TestUpdateByParallelism(t *testing.T) {
 		if out > 2 {
 			t.Fatalf("%d tasks are out at once:\n%s", out, m)
 		}
-		for _, id := range sorted(m.tasks) { // one at a time: the worst order
+		for _, id := range slices.Sorted(maps.Keys(m.tasks)) { // one at a time: the worst order
 			if m.obey(m.tasks[id], 0) {
 				break
 			}
@@ -195,7 +196,7 @@ func TestJobsRunAFewAtATime(t *testing.T) {
 		if busy > 2 {
 			t.Fatalf("%d at once:\n%s", busy, m)
 		}
-		for _, id := range sorted(m.tasks) {
+		for _, id := range slices.Sorted(maps.Keys(m.tasks)) {
 			if m.obey(m.tasks[id], 0) {
 				break
 			}

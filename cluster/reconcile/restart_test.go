@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -35,7 +36,7 @@ func TestFailedTasksAreReplacedByPolicy(t *testing.T) {
 			if len(created) != tc.made {
 				t.Fatalf("%d tasks were made, want %d:\n%s", len(created), tc.made, m)
 			}
-			ids := sorted(created)
+			ids := slices.Sorted(maps.Keys(created))
 			for i, want := range tc.gaps {
 				got := time.Duration(created[ids[i+1]] - created[ids[i]])
 				if got < want || got > want+6*time.Second {

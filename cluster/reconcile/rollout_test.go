@@ -1,6 +1,8 @@
 package reconcile
 
 import (
+	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -52,7 +54,7 @@ func TestAvailabilityDuringUpdates(t *testing.T) {
 				t.Fatalf("%d slots are out, %d may be:\n%s", n, limit, m)
 			}
 			m.now += int64(time.Second) / 2
-			for _, id := range sorted(m.tasks) {
+			for _, id := range slices.Sorted(maps.Keys(m.tasks)) {
 				if rapid.IntRange(0, 2).Draw(t, "agent") == 0 {
 					m.obey(m.tasks[id], 0)
 				}

@@ -3,6 +3,7 @@ package image
 import (
 	"bytes"
 	"compress/gzip"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -125,7 +126,7 @@ func tree(t *testing.T, root string) string {
 			line = append(line, short(digest.FromBytes(data)))
 		}
 		records, err := xattrs(p)
-		for _, key := range sortedKeys(records) {
+		for _, key := range slices.Sorted(maps.Keys(records)) {
 			line = append(line, key+"="+records[key])
 		}
 		out.WriteString(strings.Join(line, " ") + " " + time.Duration(sys.Uid).String() + time.Duration(sys.Gid).String() + time.Duration(sys.Rdev).String() + "\n")

@@ -213,7 +213,7 @@ func imageInfo(c configFile, id, manifest digest.Digest) runtime.Image {
 		Config: runtime.ImageConfig{
 			Entrypoint: c.Config.Entrypoint, Cmd: c.Config.Cmd, Env: c.Config.Env,
 			WorkingDir: c.Config.WorkingDir, User: c.Config.User, Labels: c.Config.Labels,
-			ExposedPorts: sortedKeys(c.Config.ExposedPorts), Volumes: sortedKeys(c.Config.Volumes),
+			ExposedPorts: slices.Sorted(maps.Keys(c.Config.ExposedPorts)), Volumes: slices.Sorted(maps.Keys(c.Config.Volumes)),
 			StopSignal: c.Config.StopSignal, Healthcheck: c.Config.Healthcheck,
 			Shell: c.Config.Shell, OnBuild: c.Config.OnBuild,
 		},
@@ -246,13 +246,4 @@ func (s *Store) readJSON(ctx context.Context, d ocispec.Descriptor, v any) error
 
 func mediaType(d ocispec.Descriptor) string {
 	return cmp.Or(d.MediaType, "content without a media type")
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	var keys []string
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
 }

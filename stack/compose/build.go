@@ -76,7 +76,7 @@ func (l *load) builds(p *types.Project) map[string]stack.Build {
 		}
 		b := l.build(p, s)
 		out[name] = b
-		for _, key := range sortedKeys(b.Contexts) {
+		for _, key := range slices.Sorted(maps.Keys(b.Contexts)) {
 			other, ok := strings.CutPrefix(b.Contexts[key], types.ServicePrefix)
 			if !ok {
 				continue
@@ -94,7 +94,7 @@ func (l *load) builds(p *types.Project) map[string]stack.Build {
 			}
 		}
 	}
-	for _, name := range sortedKeys(p.Services) {
+	for _, name := range slices.Sorted(maps.Keys(p.Services)) {
 		add(name, nil)
 	}
 	l.warnRivals(out)
@@ -105,7 +105,7 @@ func (l *load) builds(p *types.Project) map[string]stack.Build {
 // them would run the one that was built last.
 func (l *load) warnRivals(builds map[string]stack.Build) {
 	makers := map[string]string{}
-	for _, name := range sortedKeys(builds) {
+	for _, name := range slices.Sorted(maps.Keys(builds)) {
 		for _, tag := range builds[name].Tags {
 			other, taken := makers[tag]
 			if taken && !reflect.DeepEqual(builds[other], builds[name]) {

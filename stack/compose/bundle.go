@@ -2,6 +2,7 @@ package compose
 
 import (
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -40,7 +41,7 @@ func (p *Project) Bundle(vars bool) (Bundle, error) {
 		b.Files = append(b.Files, stack.File{Name: name, Content: src.content})
 	}
 	services := p.model.AllServices()
-	for _, name := range sortedKeys(services) {
+	for _, name := range slices.Sorted(maps.Keys(services)) {
 		l.bundle(&b, services[name], vars)
 	}
 	for _, f := range p.model.Secrets {

@@ -403,14 +403,12 @@ func joinPath(path, key string) string {
 	return path + "." + key
 }
 
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
-
 // suggestion is "; did you mean X?" when a known key is one slip away.
 func suggestion(name string, known map[string]*schemaNode) string {
 	if len(name) < 3 {
 		return ""
 	}
-	for _, key := range sortedKeys(known) {
+	for _, key := range slices.Sorted(maps.Keys(known)) {
 		if distance(name, key) <= min(2, len(key)/2) {
 			return "; did you mean " + key + "?"
 		}

@@ -2,7 +2,9 @@ package compose
 
 import (
 	"fmt"
+	"maps"
 	pathpkg "path"
+	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -13,7 +15,7 @@ import (
 // watches are the rules of develop.watch, by service.
 func (l *load) watches(p *types.Project) map[string][]stack.Watch {
 	out := map[string][]stack.Watch{}
-	for _, name := range sortedKeys(p.Services) {
+	for _, name := range slices.Sorted(maps.Keys(p.Services)) {
 		s := p.Services[name]
 		if s.Develop == nil {
 			continue

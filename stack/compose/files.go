@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	pathpkg "path"
+	"slices"
 	"strconv"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -51,7 +52,7 @@ func (l *load) environment(path string, c types.ContainerSpec) []string {
 // envList is KEY=VALUE, and KEY alone for what has no value, sorted.
 func envList(m types.MappingWithEquals) []string {
 	var out []string
-	for _, key := range sortedKeys(m) {
+	for _, key := range slices.Sorted(maps.Keys(m)) {
 		if m[key] == nil {
 			out = append(out, key)
 		} else {
@@ -134,7 +135,7 @@ func (l *load) fileRefs(path, dir string, list []types.FileReferenceConfig) []st
 // secrets reads the secrets that services use.
 func (l *load) secrets(p *types.Project) map[string]stack.Secret {
 	out := map[string]stack.Secret{}
-	for _, key := range sortedKeys(p.Secrets) {
+	for _, key := range slices.Sorted(maps.Keys(p.Secrets)) {
 		o := types.FileObjectConfig(p.Secrets[key])
 		out[key] = stack.Secret{Name: o.Name, Key: key, External: bool(o.External), Data: l.content("secrets."+key, o), Labels: copied(o.Labels)}
 	}
@@ -144,7 +145,7 @@ func (l *load) secrets(p *types.Project) map[string]stack.Secret {
 // configs reads the configs that services use.
 func (l *load) configs(p *types.Project) map[string]stack.Config {
 	out := map[string]stack.Config{}
-	for _, key := range sortedKeys(p.Configs) {
+	for _, key := range slices.Sorted(maps.Keys(p.Configs)) {
 		o := types.FileObjectConfig(p.Configs[key])
 		out[key] = stack.Config{Name: o.Name, Key: key, External: bool(o.External), Data: l.content("configs."+key, o), Labels: copied(o.Labels)}
 	}

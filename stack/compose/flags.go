@@ -3,7 +3,9 @@ package compose
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -43,7 +45,7 @@ func EnvFile(file string, env []string) (vars, warnings []string, err error) {
 	if err := s.readEnvFile(file, "", found, among(environment(env), found)); err != nil {
 		return nil, nil, err
 	}
-	for _, key := range sortedKeys(found) {
+	for _, key := range slices.Sorted(maps.Keys(found)) {
 		vars = append(vars, key+"="+found[key])
 	}
 	return vars, s.warn, nil

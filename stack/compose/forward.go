@@ -1,6 +1,8 @@
 package compose
 
 import (
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -9,7 +11,7 @@ import (
 // forward reads the x-dhow section of a network: which resolvers know the names
 // of a domain. Whether the values make sense is the stack's to check.
 func (l *load) forward(path string, n types.NetworkConfig) map[string][]string {
-	for _, key := range sortedKeys(n.Extensions) {
+	for _, key := range slices.Sorted(maps.Keys(n.Extensions)) {
 		if strings.HasPrefix(key, "x-dhow-") {
 			l.fail(path+"."+key, "unknown key; dhow's own keys of a network are in x-dhow: forward")
 		}
@@ -25,7 +27,7 @@ func (l *load) forward(path string, n types.NetworkConfig) map[string][]string {
 		return nil
 	}
 	var out map[string][]string
-	for _, key := range sortedKeys(keys) {
+	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		switch {
 		case key != "forward":
 			l.fail(path+"."+key, "unknown key; x-dhow of a network has forward")
@@ -46,7 +48,7 @@ func (l *load) domains(path string, section any) map[string][]string {
 		return nil
 	}
 	out, seen := map[string][]string{}, map[string]bool{}
-	for _, domain := range sortedKeys(list) {
+	for _, domain := range slices.Sorted(maps.Keys(list)) {
 		servers, ok := texts(list[domain])
 		if !ok {
 			l.fail(path+"."+domain, "has to be a list of addresses, such as [10.0.0.53]")

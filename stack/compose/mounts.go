@@ -2,6 +2,7 @@ package compose
 
 import (
 	"fmt"
+	"maps"
 	pathpkg "path"
 	"slices"
 	"strconv"
@@ -182,13 +183,13 @@ var volumeOptions = []string{"type", "o", "device"}
 // volumes translates the named volumes that services use.
 func (l *load) volumes(p *types.Project) map[string]stack.Volume {
 	out := map[string]stack.Volume{}
-	for _, key := range sortedKeys(p.Volumes) {
+	for _, key := range slices.Sorted(maps.Keys(p.Volumes)) {
 		v := p.Volumes[key]
 		path := "volumes." + key
 		if v.Driver != "" && v.Driver != "local" {
 			l.fail(path+".driver", "%s is not honoured; use local", v.Driver)
 		}
-		for _, opt := range sortedKeys(v.DriverOpts) {
+		for _, opt := range slices.Sorted(maps.Keys(v.DriverOpts)) {
 			if !slices.Contains(volumeOptions, opt) {
 				l.fail(path+".driver_opts."+opt, "is not honoured; a local volume knows %s", strings.Join(volumeOptions, ", "))
 			}

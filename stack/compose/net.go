@@ -2,6 +2,7 @@ package compose
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -160,7 +161,7 @@ func (l *load) expose(path string, list []string) []string {
 // networks translates the networks that services use.
 func (l *load) networks(p *types.Project) map[string]stack.Network {
 	out := map[string]stack.Network{}
-	for _, key := range sortedKeys(p.Networks) {
+	for _, key := range slices.Sorted(maps.Keys(p.Networks)) {
 		n := p.Networks[key]
 		path := "networks." + key
 		switch n.Driver {
@@ -213,7 +214,7 @@ func (l *load) networks(p *types.Project) map[string]stack.Network {
 
 // knownOptions refuses options that nothing honours.
 func (l *load) knownOptions(path string, given map[string]string, known []string) {
-	for _, key := range sortedKeys(given) {
+	for _, key := range slices.Sorted(maps.Keys(given)) {
 		switch {
 		case slices.Contains(known, key):
 		case len(known) == 0:
@@ -225,7 +226,7 @@ func (l *load) knownOptions(path string, given map[string]string, known []string
 }
 
 func (l *load) extensionOnly(path string, ext types.Extensions) {
-	for _, key := range sortedKeys(ext) {
+	for _, key := range slices.Sorted(maps.Keys(ext)) {
 		if !strings.HasPrefix(key, "x-") && key != "#extensions" {
 			l.fail(path+"."+key, "unknown key")
 		}

@@ -1,6 +1,11 @@
 package compose
 
-import "github.com/dhow-project/dhow/stack"
+import (
+	"maps"
+	"slices"
+
+	"github.com/dhow-project/dhow/stack"
+)
 
 // warnOrder tells of services that ask for a new container beside the old one
 // and cannot have it: their update stops the old one first.
@@ -8,7 +13,7 @@ func (l *load) warnOrder(st stack.Stack) {
 	for _, name := range st.ServiceNames() {
 		svc := st.Services[name]
 		rules := map[string]*stack.UpdateRule{"update_config": svc.Deploy.Update, "rollback_config": svc.Deploy.Rollback}
-		for _, key := range sortedKeys(rules) {
+		for _, key := range slices.Sorted(maps.Keys(rules)) {
 			why := svc.Beside(false)
 			if rule := rules[key]; rule == nil || rule.Order != "start-first" || why == "" {
 				continue

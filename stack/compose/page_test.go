@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -118,7 +119,7 @@ func TestKeysPage(t *testing.T) {
 		fmt.Fprintf(&b, "| `%s` | %s |\n", k.key, says)
 	}
 	writeKeys(t, &b, "services", serviceSamples)
-	for _, section := range sortedKeys(resourceSamples) {
+	for _, section := range slices.Sorted(maps.Keys(resourceSamples)) {
 		writeKeys(t, &b, section, resourceSamples[section])
 	}
 	want, err := os.ReadFile(page)
@@ -160,7 +161,7 @@ func writeKeys(t *testing.T, b *bytes.Buffer, section string, samples []sample) 
 		}
 	}
 	fmt.Fprintf(b, "\n## %s\n\n| key | |\n|---|---|\n", section)
-	for _, key := range sortedKeys(rows) {
+	for _, key := range slices.Sorted(maps.Keys(rows)) {
 		r := rows[key]
 		note := notes[section+"."+key]
 		switch {
@@ -176,7 +177,7 @@ func writeKeys(t *testing.T, b *bytes.Buffer, section string, samples []sample) 
 			fmt.Fprintf(b, "| `%s` | honoured |\n", key)
 		case r.none != "":
 			fmt.Fprintf(b, "| `%s` | no effect: %s |\n", key, r.none)
-		case slices.ContainsFunc(sortedKeys(rows), func(above string) bool {
+		case slices.ContainsFunc(slices.Sorted(maps.Keys(rows)), func(above string) bool {
 			return strings.HasPrefix(key, above+".") && !rows[above].honoured && notes[section+"."+above] == ""
 		}):
 			continue // with the parent

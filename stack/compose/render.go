@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -104,7 +106,7 @@ func (p *Project) Hashes(names ...string) []string {
 }
 
 // Volumes are the keys of the volumes that the files define, sorted.
-func (p *Project) Volumes() []string { return sortedKeys(p.model.Volumes) }
+func (p *Project) Volumes() []string { return slices.Sorted(maps.Keys(p.model.Volumes)) }
 
 // Networks are the keys of the networks that the files define, sorted.
-func (p *Project) Networks() []string { return sortedKeys(p.model.Networks) }
+func (p *Project) Networks() []string { return slices.Sorted(maps.Keys(p.model.Networks)) }

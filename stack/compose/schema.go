@@ -3,6 +3,7 @@ package compose
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -135,7 +136,7 @@ func (c *compiler) compile(n *schemaNode) error {
 		}
 		n.pattern = re
 	}
-	for _, key := range sortedKeys(n.Patterns) {
+	for _, key := range slices.Sorted(maps.Keys(n.Patterns)) {
 		re, err := regexp.Compile(key)
 		if err != nil {
 			return err
@@ -149,7 +150,7 @@ func (c *compiler) compileParts(n *schemaNode) error {
 	parts := slices.Clone(n.OneOf)
 	parts = append(parts, n.Items)
 	for _, m := range []map[string]*schemaNode{n.Properties, n.Patterns, n.Defs} {
-		for _, key := range sortedKeys(m) {
+		for _, key := range slices.Sorted(maps.Keys(m)) {
 			parts = append(parts, m[key])
 		}
 	}

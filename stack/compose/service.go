@@ -2,6 +2,7 @@ package compose
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -44,7 +45,7 @@ func (l *load) service(p *types.Project, s types.ServiceConfig) stack.Service {
 
 // extensions honours dhow's own keys.
 func (l *load) extensions(path string, s types.ServiceConfig, svc *stack.Service) {
-	for _, key := range sortedKeys(s.Extensions) {
+	for _, key := range slices.Sorted(maps.Keys(s.Extensions)) {
 		switch {
 		case key == "x-dhow-restart-unhealthy":
 			on, err := strconv.ParseBool(fmt.Sprint(s.Extensions[key]))
@@ -68,10 +69,10 @@ func (l *load) own(path string, section any, svc *stack.Service) {
 		return
 	}
 	switches := map[string]*bool{"exclusive": &svc.Exclusive, "prefer_local": &svc.PreferLocal, "sticky": &svc.Sticky}
-	for _, key := range sortedKeys(keys) {
+	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		to := switches[key]
 		if to == nil {
-			l.fail(path+"."+key, "unknown key; x-dhow has %s", strings.Join(sortedKeys(switches), ", "))
+			l.fail(path+"."+key, "unknown key; x-dhow has %s", strings.Join(slices.Sorted(maps.Keys(switches)), ", "))
 			continue
 		}
 		on, err := strconv.ParseBool(fmt.Sprint(keys[key]))
@@ -84,7 +85,7 @@ func (l *load) own(path string, section any, svc *stack.Service) {
 
 func (l *load) dependsOn(p *types.Project, s types.ServiceConfig) []stack.Dependency {
 	var out []stack.Dependency
-	for _, name := range sortedKeys(s.DependsOn) {
+	for _, name := range slices.Sorted(maps.Keys(s.DependsOn)) {
 		d := s.DependsOn[name]
 		if _, active := p.Services[name]; !active && !d.Required {
 			if _, known := p.DisabledServices[name]; known {
@@ -299,7 +300,7 @@ func (l *load) logging(path string, c *types.LoggingConfig) stack.LogConfig {
 	if !slices.Contains([]string{"", "json-file", "local", "none"}, c.Driver) {
 		l.fail(path+".logging.driver", "%s is not honoured; use json-file, local or none", c.Driver)
 	}
-	for _, key := range sortedKeys(c.Options) {
+	for _, key := range slices.Sorted(maps.Keys(c.Options)) {
 		if !slices.Contains(logOptions, key) {
 			l.fail(path+".logging.options."+key, "is not honoured; only %s are", strings.Join(logOptions, " and "))
 		}
@@ -331,7 +332,7 @@ func hooks(list []types.ServiceHook) []stack.Hook {
 
 func ulimits(m map[string]*types.UlimitsConfig) []stack.Ulimit {
 	var out []stack.Ulimit
-	for _, name := range sortedKeys(m) {
+	for _, name := range slices.Sorted(maps.Keys(m)) {
 		u := m[name]
 		if u == nil {
 			continue

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -273,7 +274,7 @@ func (l *load) check() {
 		l.endless = l.endless || c.endless
 		l.casts = l.casts || c.casts
 		l.inexact = l.inexact || c.inexact
-		for _, key := range sortedKeys(vars.notes) {
+		for _, key := range slices.Sorted(maps.Keys(vars.notes)) {
 			l.warnOnce(vars.notes[key])
 		}
 	}

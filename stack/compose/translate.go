@@ -78,7 +78,7 @@ func (l *load) translate(p *types.Project) (stack.Stack, map[string]stack.Build,
 		Disabled:   p.DisabledServiceNames(),
 	}
 	l.refuseTop(p)
-	for _, name := range sortedKeys(p.Services) {
+	for _, name := range slices.Sorted(maps.Keys(p.Services)) {
 		st.Services[name] = l.service(p, p.Services[name])
 	}
 	l.linkAliases(st)
@@ -100,7 +100,7 @@ func (l *load) choose(p *types.Project) *types.Project {
 	if len(l.opt.Services) == 0 {
 		return p
 	}
-	known := append(sortedKeys(p.Services), sortedKeys(p.DisabledServices)...)
+	known := append(slices.Sorted(maps.Keys(p.Services)), slices.Sorted(maps.Keys(p.DisabledServices))...)
 	slices.Sort(known)
 	for _, name := range l.opt.Services {
 		_, on := p.Services[name]
@@ -139,13 +139,13 @@ func (l *load) choose(p *types.Project) *types.Project {
 
 // refuseTop refuses what stands beside the services.
 func (l *load) refuseTop(p *types.Project) {
-	for _, name := range sortedKeys(p.AllJobs()) {
+	for _, name := range slices.Sorted(maps.Keys(p.AllJobs())) {
 		l.fail("jobs."+name, "jobs are not honoured yet")
 	}
-	for _, name := range sortedKeys(p.Models) {
+	for _, name := range slices.Sorted(maps.Keys(p.Models)) {
 		l.fail("models."+name, "models are not honoured yet")
 	}
-	for _, key := range sortedKeys(p.Extensions) {
+	for _, key := range slices.Sorted(maps.Keys(p.Extensions)) {
 		if strings.HasPrefix(key, "x-dhow-") {
 			l.fail(key, "unknown key; x-dhow- keys are dhow's own")
 		}
@@ -156,7 +156,7 @@ func (l *load) refuseTop(p *types.Project) {
 // networks that both share. Two links must not give one alias to two services.
 func (l *load) linkAliases(st stack.Stack) {
 	taken := map[string]string{}
-	for _, name := range sortedKeys(st.Services) {
+	for _, name := range slices.Sorted(maps.Keys(st.Services)) {
 		for _, link := range st.Services[name].Links {
 			target, alias, ok := strings.Cut(link, ":")
 			other, exists := st.Services[target]

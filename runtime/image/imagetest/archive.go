@@ -5,6 +5,8 @@ import (
 	"bytes"
 	"compress/gzip"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,7 +34,7 @@ func ArchiveOf(t testing.TB, built ...Built) []byte {
 	var docker []dockerManifest
 	seen := map[digest.Digest]bool{}
 	for _, b := range built {
-		for _, d := range sortedDigests(b.Blobs) {
+		for _, d := range slices.Sorted(maps.Keys(b.Blobs)) {
 			if !seen[d] {
 				a.add(blobPath(d), b.Blobs[d])
 			}
@@ -101,18 +103,6 @@ func normal(name string) string {
 		name = "docker.io/" + name
 	}
 	return name
-}
-
-func sortedDigests(m map[digest.Digest][]byte) []digest.Digest {
-	byName := map[string]bool{}
-	for d := range m {
-		byName[d.String()] = true
-	}
-	var ds []digest.Digest
-	for _, k := range keys(byName) {
-		ds = append(ds, digest.Digest(k))
-	}
-	return ds
 }
 
 type tarball struct {

@@ -5,10 +5,11 @@ import (
 	"bytes"
 	"compress/gzip"
 	"encoding/json"
+	"maps"
 	"os"
 	"os/exec"
 	"path"
-	"sort"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -159,16 +160,16 @@ func LayerTar(t testing.TB, files []File) []byte {
 func Files(m map[string]string) []File {
 	var files []File
 	dirs := map[string]bool{}
-	for _, p := range keys(m) {
+	for _, p := range slices.Sorted(maps.Keys(m)) {
 		p = strings.TrimPrefix(p, "/")
 		for d := path.Dir(p); d != "."; d = path.Dir(d) {
 			dirs[d+"/"] = true
 		}
 	}
-	for _, d := range keys(dirs) {
+	for _, d := range slices.Sorted(maps.Keys(dirs)) {
 		files = append(files, File{Path: d})
 	}
-	for _, p := range keys(m) {
+	for _, p := range slices.Sorted(maps.Keys(m)) {
 		f := File{Path: strings.TrimPrefix(p, "/"), Content: []byte(m[p]), Mode: 0o644}
 		if strings.Contains("/"+p, "bin/") {
 			f.Mode = 0o755
@@ -237,13 +238,4 @@ func or(s, d string) string {
 		return d
 	}
 	return s
-}
-
-func keys[V any](m map[string]V) []string {
-	var ks []string
-	for k := range m {
-		ks = append(ks, k)
-	}
-	sort.Strings(ks)
-	return ks
 }
