@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dhow-project/dhow/internal/durable"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/volumes/internal/fsx"
 	"github.com/dhow-project/dhow/volumes/internal/swap"
@@ -123,7 +124,7 @@ func (m *Manager) loadVolume(name string) {
 		v = Volume{Name: name, Driver: DefaultDriver}
 	}
 	e := newEntry(v, dir)
-	os.Remove(filepath.Join(dir, journalName+fsx.TempSuffix)) // of a killed writer
+	os.Remove(filepath.Join(dir, journalName+durable.TempSuffix)) // of a killed writer
 	if _, err := os.Lstat(filepath.Join(dir, journalName)); err == nil {
 		e.recover = true
 		if len(v.Options) == 0 {
@@ -241,7 +242,7 @@ func (m *Manager) build(ctx context.Context, v Volume, fill func(dir string) err
 		return nil, errors.Join(err, fsx.RemoveTree(tmp))
 	}
 	if !v.Anonymous {
-		err = fsx.SyncDir(m.root)
+		err = durable.Sync(m.root)
 	}
 	return e, err
 }
@@ -258,7 +259,7 @@ func (m *Manager) fillNew(ctx context.Context, v Volume, driver Driver, tmp stri
 		if err := fill(data); err != nil {
 			return err
 		}
-		if err := fsx.SyncFS(data); err != nil {
+		if err := durable.SyncFS(data); err != nil {
 			return err
 		}
 	}
@@ -267,7 +268,7 @@ func (m *Manager) fillNew(ctx context.Context, v Volume, driver Driver, tmp stri
 		return err
 	}
 	// The definition of an anonymous volume says nothing that its name does not.
-	return fsx.WriteFile(filepath.Join(tmp, metaName), append(meta, '\n'), !v.Anonymous)
+	return durable.Replace(filepath.Join(tmp, metaName), append(meta, '\n'), 0o600, !v.Anonymous)
 }
 
 // adopt renames the finished directory and enters the volume into the records.

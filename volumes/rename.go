@@ -7,8 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/dhow-project/dhow/internal/durable"
 	"github.com/dhow-project/dhow/runtime"
-	"github.com/dhow-project/dhow/volumes/internal/fsx"
 )
 
 // Rename gives a volume that nobody uses another name, and other labels. Its
@@ -46,10 +46,10 @@ func (m *Manager) Rename(ctx context.Context, name, next string, labels map[stri
 	}
 	meta, err := json.MarshalIndent(v, "", "  ")
 	if err == nil {
-		err = fsx.WriteFile(filepath.Join(to.dir, metaName), append(meta, '\n'), true)
+		err = durable.Replace(filepath.Join(to.dir, metaName), append(meta, '\n'), 0o600, true)
 	}
 	if err == nil {
-		err = fsx.SyncDir(m.root)
+		err = durable.Sync(m.root)
 	}
 	m.publish("destroy", name, map[string]string{"driver": v.Driver})
 	m.publish("create", next, map[string]string{"driver": v.Driver})

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/dhow-project/dhow/internal/durable"
-	"github.com/dhow-project/dhow/volumes/internal/fsx"
 )
 
 // record is what one container uses. It is kept in DataDir/volumes/.users
@@ -106,7 +105,7 @@ func (m *Manager) saveLocked(r *record) error {
 	if err != nil {
 		return err
 	}
-	if err := fsx.WriteFile(m.userFile(r.User), data, false); err != nil {
+	if err := durable.Replace(m.userFile(r.User), data, 0o600, false); err != nil {
 		return fmt.Errorf("record volume user %s: %w", r.User, err)
 	}
 	m.users[r.User] = r

@@ -64,7 +64,7 @@ func (s spareFS) Create(dir, name string, size uint64) (types.WritableFile, erro
 	if rerr := os.Rename(sparePath(dir), path); rerr != nil { // in place of what could not be allocated
 		return nil, errors.Join(err, os.Remove(path))
 	}
-	if err := durable.SyncDir(dir); err != nil {
+	if err := durable.Sync(dir); err != nil {
 		return nil, err
 	}
 	return s.FS.OpenWriter(dir, name)

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"sync"
 	"syscall"
+
+	"github.com/dhow-project/dhow/internal/durable"
 )
 
 // vote is raft's stable store: the current term, and for whom this node voted
@@ -80,25 +82,7 @@ func makeVote(path string, older ballots) error {
 	if err := errors.Join(errs[:]...); err != nil {
 		return err
 	}
-	tmp := path + ".tmp"
-	if err := os.WriteFile(tmp, append(b.encode(), b.encode()...), 0o600); err != nil {
-		return err
-	}
-	for _, name := range []string{tmp, filepath.Dir(path)} {
-		f, err := os.Open(name)
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(f.Sync(), f.Close()); err != nil {
-			return err
-		}
-		if name == tmp {
-			if err := os.Rename(tmp, path); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return durable.Replace(path, append(b.encode(), b.encode()...), 0o600, true)
 }
 
 func (b ballot) encode() []byte {

@@ -14,9 +14,8 @@ import (
 	"github.com/dhow-project/dhow/runtime"
 )
 
-// Dial connects to a node by its ID and speaks proto; what comes back is a
-// *Conn. It ends with ctx, and after Config.DialTimeout at the latest. Errors
-// name the node.
+// Dial connects to a node by ID, negotiates proto and returns a *Conn. It gives up
+// when ctx ends or after Config.DialTimeout. Errors name the node.
 func (p *Port) Dial(ctx context.Context, node, proto string) (net.Conn, error) {
 	if node == p.Self().Node {
 		c, err := p.dialSelf(proto)

@@ -60,3 +60,20 @@ func TestWriteFileLeavesNothingOfAWriteThatFails(t *testing.T) {
 		t.Errorf("%v, %v", list, err)
 	}
 }
+
+func TestReplaceReusesTheFileOfAKilledWriter(t *testing.T) {
+	for _, sync := range []bool{false, true} {
+		dir := t.TempDir()
+		path := filepath.Join(dir, "state")
+		if err := os.WriteFile(path+TempSuffix, []byte("longer, and half written"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := Replace(path, []byte("new"), 0o600, sync); err != nil {
+			t.Fatal(err)
+		}
+		got, _ := os.ReadFile(path)
+		if entries, _ := os.ReadDir(dir); string(got) != "new" || len(entries) != 1 {
+			t.Errorf("sync %t: content %q, directory %v", sync, got, entries)
+		}
+	}
+}

@@ -12,15 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reserveDir is below a data directory: files whose blocks are allocated and
-// hold nothing. A disk can be full, and the small file that says "this container
-// goes" still be replaced: the new content is written into a reserved file, the
-// two change their names in one step, and the old file is the reserve of the
-// next. So no other process, such as a container that writes its log without
-// end, can take the room in between, and it never runs out.
+// reserveDir holds preallocated files below a data directory, so that small files
+// can be replaced on a full disk, for example to record that a container is being
+// removed. The new content goes into a reserved file, and one atomic exchange swaps
+// the two names. The old file becomes part of the reserve. No other process can take
+// the space in between, and the reserve never runs out.
 //
-// Only a file that exists is replaced in this way. What is new, such as one more
-// container, has to wait until there is space.
+// Only existing files can be replaced this way. A new file must wait for free space.
 const reserveDir = ".reserve"
 
 // reserved files by size: states and records of containers are small, the tasks
@@ -87,11 +85,10 @@ func allocated(name string) (int64, error) {
 	return st.Blocks * 512, nil
 }
 
-// ReplaceFull replaces the content of path, which exists, on a disk that has no
-// room for a second file: what WriteFile does when the disk is full, for those
-// who write files in their own way. The reserve is the nearest one above path;
-// without one, or when data does not fit, the error is ENOSPC.
-func ReplaceFull(path string, data []byte, perm os.FileMode) error {
+// replaceFull replaces the existing file at path on a disk without space for a
+// second one. It uses the nearest reserve above path, and returns ENOSPC if there is
+// none or data does not fit.
+func replaceFull(path string, data []byte, perm os.FileMode) error {
 	reserving.Lock()
 	defer reserving.Unlock()
 	full := &os.PathError{Op: "write", Path: path, Err: syscall.ENOSPC}
@@ -112,7 +109,7 @@ func ReplaceFull(path string, data []byte, perm os.FileMode) error {
 	if err := unix.Renameat2(unix.AT_FDCWD, spare, unix.AT_FDCWD, path, unix.RENAME_EXCHANGE); err != nil {
 		return &os.LinkError{Op: "exchange", Old: spare, New: path, Err: err}
 	}
-	return SyncDir(filepath.Dir(path))
+	return Sync(filepath.Dir(path))
 }
 
 // overwrite writes into the blocks that f has, and waits for the disk.

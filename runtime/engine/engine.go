@@ -233,5 +233,5 @@ func instanceMark(path string) (string, error) {
 		return mark, nil
 	}
 	mark := newID()[:8]
-	return mark, writeFile(path, []byte(mark+"\n"), 0o644)
+	return mark, durable.Replace(path, []byte(mark+"\n"), 0o644, false)
 }

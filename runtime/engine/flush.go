@@ -3,7 +3,6 @@ package engine
 import (
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 )
@@ -64,15 +63,6 @@ func (s *store) synced(again map[string]bool, err error) {
 	default:
 		s.log.Info("records of containers are safely on disk again")
 	}
-}
-
-// syncPath waits until a file, or the entries of a directory, are on disk.
-func syncPath(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }
 
 // flushLoop flushes at most once a second until done is closed, and then once more.

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
+	"github.com/dhow-project/dhow/internal/durable"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -216,7 +217,7 @@ func TestFlushKeepsWhatCouldNotBeSynced(t *testing.T) {
 		if strings.HasSuffix(path, "bad/"+stateFile) {
 			return unix.EIO
 		}
-		return syncPath(path)
+		return durable.Sync(path)
 	}
 	for range 3 {
 		s.flush()
@@ -227,7 +228,7 @@ func TestFlushKeepsWhatCouldNotBeSynced(t *testing.T) {
 	if n := strings.Count(log.String(), "not safely on disk"); n != 1 {
 		t.Errorf("told %d times: %s", n, &log)
 	}
-	s.sync = syncPath
+	s.sync = durable.Sync
 	s.flush()
 	if len(s.dirty) > 0 || !strings.Contains(log.String(), "on disk again") {
 		t.Errorf("to be synced: %v; %s", s.dirty, &log)

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 
+	"github.com/dhow-project/dhow/internal/durable"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -41,7 +42,7 @@ func openSealer(keyPath string, needed func() bool) (*sealer, error) {
 		}
 		key = make([]byte, keySize)
 		rand.Read(key)
-		err = writeDurable(keyPath, key, 0o600)
+		err = durable.Replace(keyPath, key, 0o600, true)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("key of this node: %w", err)

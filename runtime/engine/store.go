@@ -38,7 +38,7 @@ const (
 
 func openStore(dataDir string, log *slog.Logger) (*store, error) {
 	s := &store{
-		dir: filepath.Join(dataDir, "containers"), log: log, sync: syncPath, dirty: map[string]bool{}, wake: make(chan struct{}, 1),
+		dir: filepath.Join(dataDir, "containers"), log: log, sync: durable.Sync, dirty: map[string]bool{}, wake: make(chan struct{}, 1),
 	}
 	if err := os.MkdirAll(s.dir, 0o710); err != nil {
 		return nil, err
@@ -196,37 +196,7 @@ func writeJSON(path string, v any) error {
 	if err != nil {
 		return err
 	}
-	return writeFile(path, data, 0o600)
-}
-
-// writeFile replaces path by one rename.
-func writeFile(path string, data []byte, mode os.FileMode) error {
-	tmp := path + ".new"
-	if err := os.WriteFile(tmp, data, mode); err != nil {
-		os.Remove(tmp)
-		if durable.Full(err) { // a container that goes gives room back: that it goes must be written
-			return durable.ReplaceFull(path, data, mode)
-		}
-		return err
-	}
-	return os.Rename(tmp, path)
-}
-
-// writeDurable does the same and waits for the disk.
-func writeDurable(path string, data []byte, mode os.FileMode) error {
-	tmp := path + ".new"
-	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, mode)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = os.Rename(tmp, path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(tmp))
-	}
-	return syncPath(filepath.Dir(path))
+	return durable.Replace(path, data, 0o600, false) // flushLoop syncs later
 }
 
 func readJSON(path string, v any) error {

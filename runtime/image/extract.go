@@ -24,6 +24,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sys/unix"
+
+	"github.com/dhow-project/dhow/internal/durable"
 )
 
 // extractor extracts layers straight into their directories, several at once.
@@ -90,7 +92,7 @@ func (e *extractor) Apply(ctx context.Context, d ocispec.Descriptor, mounts []mo
 	e.made[dir] = extracted{time.Now(), f.implied()}
 	e.mu.Unlock()
 	if c.SyncFs {
-		err = syncFS(dir)
+		err = durable.SyncFS(dir)
 	}
 	return ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayer, Digest: sum.Digest(), Size: ahead.n}, err
 }
@@ -173,7 +175,7 @@ func (e *extractor) settle(dir string, lowers func() ([]string, error)) error {
 		return nil
 	}
 	began := time.Now()
-	if err := syncFS(dir); err != nil {
+	if err := durable.SyncFS(dir); err != nil {
 		return err
 	}
 	e.synced = began
@@ -220,18 +222,6 @@ func likeBelow(dir, name string, lowers []string) error {
 		}
 	}
 	return errors.Join(os.Lchown(at, int(sys.Uid), int(sys.Gid)), os.Chmod(at, below.Mode()), os.Chtimes(at, below.ModTime(), below.ModTime()))
-}
-
-func syncFS(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	if err := unix.Syncfs(int(f.Fd())); err != nil {
-		return &os.PathError{Op: "syncfs", Path: dir, Err: err}
-	}
-	return nil
 }
 
 // tellingReader tells how much has been read.

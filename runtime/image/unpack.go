@@ -22,6 +22,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/dhow-project/dhow/internal/durable"
 	"github.com/dhow-project/dhow/runtime"
 )
 
@@ -198,7 +199,7 @@ func (s *Store) ensureUnpacked(ctx context.Context, imageID, chain digest.Digest
 	defer l.end(ctx)
 	defer s.cache.forget()
 	s.log.Info("unpack image", "image", imageID)
-	if err := syncFS(filepath.Join(s.cfg.DataDir, "snapshots")); err != nil { // a build does not wait for the disk; who takes its directories over does
+	if err := durable.SyncFS(filepath.Join(s.cfg.DataDir, "snapshots")); err != nil { // a build does not wait for the disk; who takes its directories over does
 		return err
 	}
 	if err := s.unpackManifest(ctx, f.image.manifest, newProgress(nil, "")); err != nil {

@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dhow-project/dhow/internal/durable"
 	"github.com/dhow-project/dhow/runtime"
-	"github.com/dhow-project/dhow/volumes/internal/fsx"
 )
 
 // known remembers which directories held a repository when they were last used
@@ -71,7 +71,7 @@ func (k *known) note(dir string, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	return fsx.WriteFile(k.path, append(data, '\n'), true)
+	return durable.Replace(k.path, append(data, '\n'), 0o600, true)
 }
 
 // directory is the path of a repository in a directory; "" for another kind.

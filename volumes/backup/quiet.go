@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dhow-project/dhow/internal/durable"
 	"github.com/dhow-project/dhow/runtime"
-	"github.com/dhow-project/dhow/volumes/internal/fsx"
 )
 
 // resumeTimeout bounds what is done for one container after the caller has gone.
@@ -46,7 +46,7 @@ func (j journal) write(q quieted) (path string, err error) {
 	if err := errors.Join(f.Close(), os.Remove(f.Name())); err != nil {
 		return "", err
 	}
-	return path, fsx.WriteFile(path, data, true)
+	return path, durable.Replace(path, data, 0o600, true)
 }
 
 // quiet pauses or stops the containers that use a volume and run, when no other

@@ -15,6 +15,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/dhow-project/dhow/internal/durable"
 	"github.com/dhow-project/dhow/volumes"
 	"github.com/dhow-project/dhow/volumes/backup"
 	"github.com/dhow-project/dhow/volumes/backup/archive"
@@ -97,7 +98,7 @@ func fill(tmp string, meta *backup.Info, write tree) error {
 	if err != nil {
 		return err
 	}
-	return fsx.WriteFile(filepath.Join(tmp, manifestName), raw, true)
+	return durable.Replace(filepath.Join(tmp, manifestName), raw, 0o600, true)
 }
 
 // publish renames the finished backup into place.
@@ -112,7 +113,7 @@ func (r *Repo) publish(tmp string, meta backup.Info) error {
 	if err := os.Rename(tmp, filepath.Join(vol, meta.ID)); err != nil {
 		return err
 	}
-	return errors.Join(fsx.SyncDir(vol), fsx.SyncDir(filepath.Dir(vol)))
+	return errors.Join(durable.Sync(vol), durable.Sync(filepath.Dir(vol)))
 }
 
 // summed is a file that hashes what is written to it.

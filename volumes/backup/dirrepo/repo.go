@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/dhow-project/dhow/internal/durable"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/volumes"
 	"github.com/dhow-project/dhow/volumes/backup"
@@ -99,7 +100,7 @@ func (r *Repo) init() error {
 	if err != nil {
 		return err
 	}
-	ours := []string{"lost+found", lockName, "tmp", "volumes", formatName, formatName + fsx.TempSuffix}
+	ours := []string{"lost+found", lockName, "tmp", "volumes", formatName, formatName + durable.TempSuffix}
 	for _, e := range entries {
 		if !slices.Contains(ours, e.Name()) {
 			return fmt.Errorf("the directory holds other files (%s): %w", e.Name(), runtime.ErrInvalid)
@@ -118,7 +119,7 @@ func (r *Repo) init() error {
 	if err := r.check(); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return fsx.WriteFile(filepath.Join(r.dir, formatName), []byte("{\"format\":1}\n"), true)
+	return durable.Replace(filepath.Join(r.dir, formatName), []byte("{\"format\":1}\n"), 0o600, true)
 }
 
 // lock takes the repository's lock, or that of one backup being written.

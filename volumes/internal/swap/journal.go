@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/dhow-project/dhow/volumes/internal/fsx"
+	"github.com/dhow-project/dhow/internal/durable"
 )
 
 // state is the journal's content, as JSON. The phase comes first, and spaces
@@ -51,7 +51,7 @@ func (st *state) create(journal string) error {
 	if err != nil {
 		return err
 	}
-	return fsx.WriteFile(journal, append(head(st.Phase), rest[1:]...), st.Durable)
+	return durable.Replace(journal, append(head(st.Phase), rest[1:]...), 0o600, st.Durable)
 }
 
 // write enters the next phase. After an error the journal has the phase before

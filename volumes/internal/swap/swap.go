@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/dhow-project/dhow/internal/durable"
 	"github.com/dhow-project/dhow/volumes/internal/fsx"
 )
 
@@ -101,7 +102,7 @@ func (st *state) prepare() error {
 		return err
 	}
 	if st.Durable {
-		return fsx.SyncFS(st.stage())
+		return durable.SyncFS(st.stage())
 	}
 	return nil
 }
