@@ -138,9 +138,9 @@ func (e *entry) busyLocked() error {
 	return &BusyError{Volume: e.v.Name, Why: why, Free: e.still.free}
 }
 
-// Patiently repeats do as long as what it needs is busy. told is called once,
+// Patiently repeats do as long as what it needs is busy. onWait is called once,
 // before the first wait.
-func Patiently(ctx context.Context, told func(*BusyError), do func() error) error {
+func Patiently(ctx context.Context, onWait func(*BusyError), do func() error) error {
 	for waited := false; ; waited = true {
 		err := do()
 		var busy *BusyError
@@ -148,7 +148,7 @@ func Patiently(ctx context.Context, told func(*BusyError), do func() error) erro
 			return err
 		}
 		if !waited {
-			told(busy)
+			onWait(busy)
 		}
 		select {
 		case <-busy.Free:

@@ -41,11 +41,11 @@ func TestStill(t *testing.T) {
 		t.Errorf("users %v", got)
 	}
 	waited := make(chan error, 1)
-	told := make(chan bool, 1)
+	reported := make(chan bool, 1)
 	go func() {
-		waited <- volumes.Patiently(ctx, func(*volumes.BusyError) { told <- true }, func() error { return start("new") })
+		waited <- volumes.Patiently(ctx, func(*volumes.BusyError) { reported <- true }, func() error { return start("new") })
 	}()
-	<-told
+	<-reported
 	release()
 	release() // counts once
 	select {

@@ -19,32 +19,32 @@ type comparison struct{ g *Gossip }
 
 // AckPayload is the sum that goes with an answer.
 func (c comparison) AckPayload() []byte {
-	sum := c.g.tell.sum()
+	sum := c.g.table.sum()
 	return sum[:]
 }
 
 // NotifyPingComplete looks at the sum of a node that answered. One without a sum
 // is of an older version: nothing is known of what it knows.
 func (c comparison) NotifyPingComplete(other *memberlist.Node, _ time.Duration, payload []byte) {
-	if len(payload) != len(sum{}) || !c.g.tell.odd(sum(payload), time.Now()) {
+	if len(payload) != len(checksum{}) || !c.g.table.diverged(checksum(payload), time.Now()) {
 		return
 	}
 	select {
-	case c.g.differ <- gossipOf(other):
+	case c.g.diverged <- gossipOf(other):
 	default: // Run has one to call
 	}
 }
 
-// sum of the living, with their addresses and what they tell of themselves, as
+// checksum of the living, with their addresses and what they tell of themselves, as
 // they sent it: versions that read it differently have the same sum. The dead are
 // left out: nodes forget them at different times.
-type sum [8]byte
+type checksum [8]byte
 
-// reading is what the answers were compared with.
-type reading struct {
-	sum   *sum              // nil: to be made anew
-	first map[sum]time.Time // when another sum was first seen beside this one
-	wait  time.Duration     // between seeing one and calling
+// checksumState is what the answers were compared with.
+type checksumState struct {
+	sum   *checksum              // nil: to be made anew
+	first map[checksum]time.Time // when another sum was first seen beside this one
+	wait  time.Duration          // between seeing one and calling
 }
 
 const (
@@ -57,27 +57,27 @@ const (
 	maxSums = 64
 )
 
-func (t *teller) sum() sum {
+func (t *memberTable) sum() checksum {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.sumLocked()
 }
 
-func (t *teller) sumLocked() sum {
+func (t *memberTable) sumLocked() checksum {
 	if t.read.sum == nil {
 		h := sha256.New()
 		for _, node := range slices.Sorted(maps.Keys(t.facts)) {
 			h.Write([]byte(t.facts[node]))
 		}
-		s := sum(h.Sum(nil)[:len(sum{})])
-		t.read = reading{sum: &s, first: map[sum]time.Time{}, wait: slack}
+		s := checksum(h.Sum(nil)[:len(checksum{})])
+		t.read = checksumState{sum: &s, first: map[checksum]time.Time{}, wait: slack}
 	}
 	return *t.read.sum
 }
 
-// odd reports whether another node's sum has differed from ours for too long,
+// diverged reports whether another node's sum has differed from ours for too long,
 // while ours was the same: then one of the two has missed something.
-func (t *teller) odd(theirs sum, now time.Time) bool {
+func (t *memberTable) diverged(theirs checksum, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if theirs == t.sumLocked() {

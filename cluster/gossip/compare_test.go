@@ -44,7 +44,7 @@ func heard(node string, at byte, meta string) *memberlist.Node {
 }
 
 func TestSumsSayWhoIsAlive(t *testing.T) {
-	a, b := newTeller("n1"), newTeller("n2")
+	a, b := newMemberTable("n1"), newMemberTable("n2")
 	same := func(want bool, when string) {
 		t.Helper()
 		if (a.sum() == b.sum()) != want {
@@ -71,10 +71,10 @@ func TestSumsSayWhoIsAlive(t *testing.T) {
 
 // TestWhoIsCalledForADifference: one that stays, not one of news on their way.
 func TestWhoIsCalledForADifference(t *testing.T) {
-	g := newTeller("n1")
+	g := newMemberTable("n1")
 	now := time.Unix(1000, 0)
-	at := func(after time.Duration, theirs sum) bool { now = now.Add(after); return g.odd(theirs, now) }
-	x, y := sum{1}, sum{2}
+	at := func(after time.Duration, theirs checksum) bool { now = now.Add(after); return g.diverged(theirs, now) }
+	x, y := checksum{1}, checksum{2}
 	g.NotifyJoin(heard("n1", 1, ""))
 	switch {
 	case at(0, g.sum()) || at(time.Hour, g.sum()):
@@ -97,7 +97,7 @@ func TestWhoIsCalledForADifference(t *testing.T) {
 		}
 	}
 	for i := range 10 * maxSums {
-		at(0, sum{3, byte(i), byte(i >> 8)})
+		at(0, checksum{3, byte(i), byte(i >> 8)})
 	}
 	if got := len(g.read.first); got > maxSums {
 		t.Errorf("%d sums are remembered", got)

@@ -15,44 +15,44 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// teller keeps what the events have told. Memberlist forgets the dead after a
+// memberTable keeps what the events have told. Memberlist forgets the dead after a
 // while; a manager that starts to lead wants to know them still.
-type teller struct {
+type memberTable struct {
 	self string
 
 	mu     sync.Mutex
 	nodes  map[string]Member // guarded by mu
 	moved  map[string]string // guarded by mu: by node, an address that it is said to be at instead
-	bye    map[string]bool   // guarded by mu: nodes that said goodbye, until they join again
+	left   map[string]bool   // guarded by mu: nodes that said goodbye, until they join again
 	facts  map[string]string // guarded by mu: by living node, all that is known of it
-	read   reading           // guarded by mu: of facts
+	read   checksumState     // guarded by mu: of facts
 	change chan struct{}     // guarded by mu: closed at the next change
 }
 
-func newTeller(self string) *teller {
-	return &teller{
-		self: self, nodes: map[string]Member{}, moved: map[string]string{}, bye: map[string]bool{}, facts: map[string]string{},
+func newMemberTable(self string) *memberTable {
+	return &memberTable{
+		self: self, nodes: map[string]Member{}, moved: map[string]string{}, left: map[string]bool{}, facts: map[string]string{},
 		change: make(chan struct{}),
 	}
 }
 
-func (t *teller) NotifyJoin(n *memberlist.Node) {
+func (t *memberTable) NotifyJoin(n *memberlist.Node) {
 	t.mu.Lock()
-	delete(t.bye, n.Name)
+	delete(t.left, n.Name)
 	t.mu.Unlock()
 	t.set(n, true)
 }
-func (t *teller) NotifyUpdate(n *memberlist.Node) { t.set(n, true) }
-func (t *teller) NotifyLeave(n *memberlist.Node)  { t.set(n, false) }
+func (t *memberTable) NotifyUpdate(n *memberlist.Node) { t.set(n, true) }
+func (t *memberTable) NotifyLeave(n *memberlist.Node)  { t.set(n, false) }
 
 // set is called with memberlist's lock held: it must not ask memberlist anything.
-func (t *teller) set(n *memberlist.Node, alive bool) {
+func (t *memberTable) set(n *memberlist.Node, alive bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	was, known := t.nodes[n.Name]
 	m := Member{Node: n.Name, Gossip: gossipOf(n), Alive: alive, Since: was.Since}
 	m.Meta, _ = parseMeta(n.Meta) // filtered by NotifyAlive
-	m.Left = !alive && (m.Meta.Leaving || t.bye[n.Name])
+	m.Left = !alive && (m.Meta.Leaving || t.left[n.Name])
 	if !known || was.Alive != alive {
 		m.Since = time.Now()
 	}
@@ -67,20 +67,20 @@ func (t *teller) set(n *memberlist.Node, alive bool) {
 	t.pokeLocked()
 }
 
-func (t *teller) pokeLocked() {
+func (t *memberTable) pokeLocked() {
 	close(t.change)
 	t.change = make(chan struct{})
 }
 
-// goodbye notes that a node leaves; its death may have been heard of before.
-func (t *teller) goodbye(node string) {
+// markLeft notes that a node leaves; its death may have been heard of before.
+func (t *memberTable) markLeft(node string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	m, known := t.nodes[node]
-	if !known || t.bye[node] || node == t.self {
+	if !known || t.left[node] || node == t.self {
 		return
 	}
-	t.bye[node] = true
+	t.left[node] = true
 	if !m.Alive && !m.Left {
 		m.Left = true
 		t.nodes[node] = m
@@ -89,14 +89,14 @@ func (t *teller) goodbye(node string) {
 }
 
 // seen notes another address of a node.
-func (t *teller) seen(node, addr string) {
+func (t *memberTable) seen(node, addr string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.moved[node] = addr
 }
 
 // lost are the addresses of nodes that died, and of them those that are said to have moved.
-func (t *teller) lost() (all, moved []string) {
+func (t *memberTable) lost() (all, moved []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, m := range t.nodes {
@@ -111,7 +111,7 @@ func (t *teller) lost() (all, moved []string) {
 	return all, moved
 }
 
-func (t *teller) members() []Member {
+func (t *memberTable) members() []Member {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	out := make([]Member, 0, len(t.nodes))
@@ -122,26 +122,26 @@ func (t *teller) members() []Member {
 	return out
 }
 
-func (t *teller) member(node string) (Member, bool) {
+func (t *memberTable) member(node string) (Member, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	m, ok := t.nodes[node]
 	return m, ok
 }
 
-func (t *teller) changed() <-chan struct{} {
+func (t *memberTable) changed() <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.change
 }
 
-func (t *teller) forget(node string) {
+func (t *memberTable) forget(node string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if m, ok := t.nodes[node]; ok && !m.Alive {
 		delete(t.nodes, node)
 		delete(t.moved, node)
-		delete(t.bye, node)
+		delete(t.left, node)
 	}
 }
 
@@ -200,13 +200,13 @@ func (d delegate) NodeMeta(limit int) []byte {
 // only most of them before they hear that the node is gone, hence it is told to
 // each: Leave.
 func (d delegate) NotifyMsg(b []byte) {
-	if node, ok := strings.CutPrefix(string(b), goodbye); ok {
-		d.g.tell.goodbye(node)
+	if node, ok := strings.CutPrefix(string(b), leavePrefix); ok {
+		d.g.table.markLeft(node)
 	}
 }
 
-// goodbye comes before the ID of the node that leaves.
-const goodbye = "bye "
+// leavePrefix comes before the ID of the node that leaves.
+const leavePrefix = "bye "
 
 func (delegate) GetBroadcasts(int, int) [][]byte { return nil }
 func (delegate) LocalState(bool) []byte          { return nil }
@@ -220,7 +220,7 @@ func (c conflict) NotifyConflict(existing, other *memberlist.Node) {
 	if existing.Name == c.g.cfg.Node {
 		return // the others call when they have found the old address dead
 	}
-	c.g.tell.seen(other.Name, gossipOf(other))
+	c.g.table.seen(other.Name, gossipOf(other))
 }
 
 // gossipOf is host:port that a node gossips at.

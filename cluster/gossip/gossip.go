@@ -52,16 +52,16 @@ type Member struct {
 
 // Gossip is one node's part in the talk.
 type Gossip struct {
-	cfg  Config
-	log  *slog.Logger
-	mlog *lines
-	addr string // host:port that others reach it at
-	list *memberlist.Memberlist
-	ring *memberlist.Keyring
-	tell *teller
+	cfg   Config
+	log   *slog.Logger
+	mlog  *logWriter
+	addr  string // host:port that others reach it at
+	list  *memberlist.Memberlist
+	ring  *memberlist.Keyring
+	table *memberTable
 
-	differ chan string   // addresses of nodes that know something else
-	told   chan struct{} // Know was given addresses that are new
+	diverged chan string   // addresses of nodes that know something else
+	seeded   chan struct{} // Know was given addresses that are new
 
 	mu      sync.Mutex
 	known   []string // guarded by mu: addresses that Join was given
@@ -78,7 +78,7 @@ func Open(cfg Config) (*Gossip, error) {
 		cfg.Tuning = LAN
 	}
 	g := &Gossip{cfg: cfg, log: cfg.Log.With("part", "gossip"), meta: cfg.Meta}
-	g.tell, g.mlog, g.differ, g.told = newTeller(cfg.Node), &lines{log: g.log}, make(chan string, 1), make(chan struct{}, 1)
+	g.table, g.mlog, g.diverged, g.seeded = newMemberTable(cfg.Node), &logWriter{log: g.log}, make(chan string, 1), make(chan struct{}, 1)
 	mc, err := g.config()
 	if err != nil {
 		return nil, fmt.Errorf("open gossip: %w", err)
@@ -125,7 +125,7 @@ func (g *Gossip) config() (*memberlist.Config, error) {
 	mc.Transport = g.cfg.Transport
 	mc.Logger = newLogger(g.mlog)
 	mc.Delegate = delegate{g}
-	mc.Events = g.tell
+	mc.Events = g.table
 	mc.Alive = aliveFilter{}
 	mc.Conflict = conflict{g}
 	mc.Ping = comparison{g}
@@ -189,7 +189,7 @@ func (g *Gossip) Know(addrs []string) {
 	defer g.mu.Unlock()
 	if slices.ContainsFunc(addrs, func(a string) bool { return !slices.Contains(g.known, a) }) {
 		select {
-		case g.told <- struct{}{}:
+		case g.seeded <- struct{}{}:
 		default: // Run has yet to look
 		}
 	}
@@ -198,16 +198,16 @@ func (g *Gossip) Know(addrs []string) {
 
 // Members returns all nodes that gossip has heard of since Open and that were
 // not forgotten, by ID, itself among them.
-func (g *Gossip) Members() []Member { return g.tell.members() }
+func (g *Gossip) Members() []Member { return g.table.members() }
 
 // Member returns one node.
-func (g *Gossip) Member(node string) (Member, bool) { return g.tell.member(node) }
+func (g *Gossip) Member(node string) (Member, bool) { return g.table.member(node) }
 
 // Changed is closed at the next change of Members.
-func (g *Gossip) Changed() <-chan struct{} { return g.tell.changed() }
+func (g *Gossip) Changed() <-chan struct{} { return g.table.changed() }
 
 // Forget drops what is known of a dead node, when it is no part of the cluster any more.
-func (g *Gossip) Forget(node string) { g.tell.forget(node) }
+func (g *Gossip) Forget(node string) { g.table.forget(node) }
 
 // SetMeta tells the others what has changed about this node.
 func (g *Gossip) SetMeta(m Meta) error {
@@ -266,7 +266,7 @@ func (g *Gossip) Leave(ctx context.Context) error {
 	g.mu.Unlock()
 	for _, n := range g.list.Members() {
 		if n.Name != g.cfg.Node {
-			_ = g.list.SendBestEffort(n, []byte(goodbye+g.cfg.Node)) // who does not hear it may hear it from others
+			_ = g.list.SendBestEffort(n, []byte(leavePrefix+g.cfg.Node)) // who does not hear it may hear it from others
 		}
 	}
 	err := g.list.UpdateNode(wait / 2)

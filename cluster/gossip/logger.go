@@ -10,24 +10,24 @@ import (
 
 // newLogger gives memberlist's log lines to slog, as debug messages: what it
 // calls an error is a probe that failed, which is its daily work.
-func newLogger(l *lines) *log.Logger { return log.New(l, "", 0) }
+func newLogger(l *logWriter) *log.Logger { return log.New(l, "", 0) }
 
-// lines takes memberlist's lines until it is closed: some of its goroutines
+// logWriter takes memberlist's lines until it is closed: some of its goroutines
 // outlive its Shutdown by a probe.
-type lines struct {
+type logWriter struct {
 	log *slog.Logger
 
 	mu     sync.RWMutex
 	closed bool // guarded by mu
 }
 
-func (w *lines) close() {
+func (w *logWriter) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.closed = true
 }
 
-func (w *lines) Write(p []byte) (int, error) {
+func (w *logWriter) Write(p []byte) (int, error) {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	if w.closed {

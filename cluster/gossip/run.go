@@ -7,30 +7,30 @@ import (
 	"time"
 )
 
-// again is how long a node waits before it calls others once more.
-const again = time.Second
+// retryInterval is how long a node waits before it calls others once more.
+const retryInterval = time.Second
 
 // Run calls others until ctx ends: all that are known while this node is alone,
 // and the dead now and then, so that halves of a cluster that took each other
 // for dead, and nodes that came back somewhere else, are found; and those that
 // know something else than this node, as one of the two has missed news.
 func (g *Gossip) Run(ctx context.Context) error {
-	retry := time.NewTimer(jitter(again))
+	retry := time.NewTimer(jitter(retryInterval))
 	defer retry.Stop()
 	for {
 		changed := g.Changed()
-		if _, moved := g.tell.lost(); len(moved) > 0 {
-			g.call(moved)
+		if _, moved := g.table.lost(); len(moved) > 0 {
+			g.pushPull(moved)
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-changed:
-		case addr := <-g.differ:
-			g.call([]string{addr})
-		case <-g.told:
-			if members := g.Members(); g.living(members) == 0 {
-				g.call(g.addresses(members))
+		case addr := <-g.diverged:
+			g.pushPull([]string{addr})
+		case <-g.seeded:
+			if members := g.Members(); g.countAlive(members) == 0 {
+				g.pushPull(g.addresses(members))
 			}
 		case <-retry.C:
 			retry.Reset(jitter(g.retry()))
@@ -42,19 +42,19 @@ func (g *Gossip) Run(ctx context.Context) error {
 // together try the dead about as often, however many they are.
 func (g *Gossip) retry() time.Duration {
 	members := g.Members()
-	live := g.living(members)
+	live := g.countAlive(members)
 	if live == 0 {
-		g.call(g.addresses(members))
-		return again
+		g.pushPull(g.addresses(members))
+		return retryInterval
 	}
-	if all, _ := g.tell.lost(); len(all) > 0 {
-		g.call([]string{all[rand.IntN(len(all))]})
+	if all, _ := g.table.lost(); len(all) > 0 {
+		g.pushPull([]string{all[rand.IntN(len(all))]})
 	}
-	return again * time.Duration(1+live/5)
+	return retryInterval * time.Duration(1+live/5)
 }
 
-// living counts the others.
-func (g *Gossip) living(members []Member) (n int) {
+// countAlive counts the others.
+func (g *Gossip) countAlive(members []Member) (n int) {
 	for _, m := range members {
 		if m.Alive && m.Node != g.cfg.Node {
 			n++
@@ -63,8 +63,8 @@ func (g *Gossip) living(members []Member) (n int) {
 	return n
 }
 
-// call exchanges all that is known with those at addrs. Nobody there is no error: Run comes again.
-func (g *Gossip) call(addrs []string) {
+// pushPull exchanges all that is known with those at addrs. Nobody there is no error: Run comes again.
+func (g *Gossip) pushPull(addrs []string) {
 	if addrs = g.others(addrs); len(addrs) == 0 {
 		return
 	}

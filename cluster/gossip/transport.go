@@ -13,10 +13,10 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// sockets are gossip's UDP and TCP. Memberlist's own take 64 KB of new memory
+// netTransport are gossip's UDP and TCP. Memberlist's own take 64 KB of new memory
 // for each packet, ten times a second on an idle node, which was more than half
 // of all that its daemon allocated. Here packets are read into one buffer.
-type sockets struct {
+type netTransport struct {
 	log     *slog.Logger
 	udp     *net.UDPConn
 	tcp     *net.TCPListener
@@ -31,7 +31,7 @@ type sockets struct {
 const receiveBuffer = 2 << 20
 
 // listen opens both on one port; 0: a free one.
-func listen(host string, port int, log *slog.Logger) (s *sockets, err error) {
+func listen(host string, port int, log *slog.Logger) (s *netTransport, err error) {
 	for range 10 {
 		if s, err = listenOn(host, port, log); err == nil || port != 0 {
 			break // else the port was free for one of them only
@@ -40,7 +40,7 @@ func listen(host string, port int, log *slog.Logger) (s *sockets, err error) {
 	return s, err
 }
 
-func listenOn(host string, port int, log *slog.Logger) (*sockets, error) {
+func listenOn(host string, port int, log *slog.Logger) (*netTransport, error) {
 	ip := net.ParseIP(host)
 	tcp, err := net.ListenTCP("tcp", &net.TCPAddr{IP: ip, Port: port})
 	if err != nil {
@@ -52,13 +52,13 @@ func listenOn(host string, port int, log *slog.Logger) (*sockets, error) {
 	}
 	for size := receiveBuffer; size > 0 && udp.SetReadBuffer(size) != nil; size /= 2 { //nolint:revive // until the kernel agrees
 	}
-	s := &sockets{log: log, udp: udp, tcp: tcp, packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), closed: make(chan struct{})}
+	s := &netTransport{log: log, udp: udp, tcp: tcp, packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), closed: make(chan struct{})}
 	s.group.Go(s.receive)
 	s.group.Go(s.accept)
 	return s, nil
 }
 
-func (s *sockets) receive() {
+func (s *netTransport) receive() {
 	buf := make([]byte, 1<<16)
 	for {
 		n, from, err := s.udp.ReadFromUDPAddrPort(buf)
@@ -81,7 +81,7 @@ func (s *sockets) receive() {
 	}
 }
 
-func (s *sockets) accept() {
+func (s *netTransport) accept() {
 	for {
 		c, err := s.tcp.AcceptTCP()
 		if err != nil {
@@ -100,7 +100,7 @@ func (s *sockets) accept() {
 }
 
 // pause waits a moment after an error; false: the sockets are closed.
-func (s *sockets) pause(err error) bool {
+func (s *netTransport) pause(err error) bool {
 	select {
 	case <-s.closed:
 		return false
@@ -117,7 +117,7 @@ func (s *sockets) pause(err error) bool {
 
 // FinalAdvertiseAddr is the address that was given, or the one that is bound, or
 // a private one of this machine.
-func (s *sockets) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error) {
+func (s *netTransport) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error) {
 	bound := s.tcp.Addr().(*net.TCPAddr)
 	if ip != "" {
 		addr := net.ParseIP(ip)
@@ -153,12 +153,12 @@ func short(ip net.IP) net.IP {
 }
 
 // WriteTo sends a packet.
-func (s *sockets) WriteTo(b []byte, addr string) (time.Time, error) {
+func (s *netTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 	return s.WriteToAddress(b, memberlist.Address{Addr: addr})
 }
 
 // WriteToAddress sends a packet.
-func (s *sockets) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
+func (s *netTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	to, err := net.ResolveUDPAddr("udp", a.Addr)
 	if err != nil {
 		return time.Time{}, err
@@ -169,24 +169,24 @@ func (s *sockets) WriteToAddress(b []byte, a memberlist.Address) (time.Time, err
 
 // DialTimeout connects to another node. Memberlist has no context for it: the
 // timeout bounds it.
-func (s *sockets) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+func (s *netTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	d := net.Dialer{Timeout: timeout}
 	return d.DialContext(context.Background(), "tcp", addr)
 }
 
 // DialAddressTimeout connects to another node.
-func (s *sockets) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
+func (s *netTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	return s.DialTimeout(a.Addr, timeout)
 }
 
 // PacketCh is what comes by UDP.
-func (s *sockets) PacketCh() <-chan *memberlist.Packet { return s.packets }
+func (s *netTransport) PacketCh() <-chan *memberlist.Packet { return s.packets }
 
 // StreamCh is what comes by TCP.
-func (s *sockets) StreamCh() <-chan net.Conn { return s.streams }
+func (s *netTransport) StreamCh() <-chan net.Conn { return s.streams }
 
 // Shutdown closes both and waits for what reads from them.
-func (s *sockets) Shutdown() error {
+func (s *netTransport) Shutdown() error {
 	var err error
 	s.once.Do(func() {
 		close(s.closed)
@@ -196,4 +196,4 @@ func (s *sockets) Shutdown() error {
 	return err
 }
 
-var _ memberlist.NodeAwareTransport = (*sockets)(nil)
+var _ memberlist.NodeAwareTransport = (*netTransport)(nil)

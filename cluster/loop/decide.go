@@ -208,7 +208,7 @@ func dissolve(snap *state.Snapshot, s *state.Stack) *decision {
 		if len(tasks) > 0 {
 			return d
 		}
-		if !strangers(containers, s.Name) {
+		if !hasForeignContainers(containers, s.Name) {
 			free = append(free, n.Name)
 		}
 	}
@@ -225,8 +225,8 @@ func dissolve(snap *state.Snapshot, s *state.Stack) *decision {
 	return d
 }
 
-// strangers reports whether containers that are none of a stack's are among these.
-func strangers(containers []*state.Endpoint, stackName string) bool {
+// hasForeignContainers reports whether containers that are none of a stack's are among these.
+func hasForeignContainers(containers []*state.Endpoint, stackName string) bool {
 	return slices.ContainsFunc(containers, func(e *state.Endpoint) bool { return e.Owner() != stackName })
 }
 
@@ -240,7 +240,7 @@ func heirless(snap *state.Snapshot, s *state.Stack) (names []string) {
 			continue
 		}
 		tasks, containers := snap.Guests(n.Name, s.Name)
-		if len(tasks) == 0 && !strangers(containers, s.Name) && len(snap.Borrowers(n.Name)) == 0 && !slices.Contains(names, n.Name) {
+		if len(tasks) == 0 && !hasForeignContainers(containers, s.Name) && len(snap.Borrowers(n.Name)) == 0 && !slices.Contains(names, n.Name) {
 			names = append(names, n.Name)
 		}
 	}

@@ -24,7 +24,7 @@ func (n *node) openBuilder(context.Context) error {
 		Settings: build.Settings{
 			DataDir: filepath.Join(n.cfg.DataDir, "build"), RunDir: filepath.Join(n.cfg.RunDir, "build"), Version: n.cfg.Version,
 			Runtime: n.runtimePath(), CgroupParent: "/" + overlaynet.Mark(n.cfg.RunDir) + "-build",
-			Room: buildCacheLimit(n.cfg.DataDir), AtOnce: goruntime.NumCPU(), Content: filepath.Join(n.cfg.DataDir, "images", "content"),
+			CacheLimit: buildCacheLimit(n.cfg.DataDir), Parallelism: goruntime.NumCPU(), Content: filepath.Join(n.cfg.DataDir, "images", "content"),
 			Mirrors: n.cfg.Mirrors, InsecureRegistries: n.cfg.InsecureRegistries, CertsDirs: n.cfg.CertsDirs,
 		},
 	})

@@ -15,9 +15,9 @@ import (
 	"github.com/dhow-project/dhow/runtime"
 )
 
-// small is the size up to which a file is read before it is written, so that the
+// maxBuffered is the size up to which a file is read before it is written, so that the
 // archive has it whole, whatever happens to the file meanwhile.
-const small = 8 << 20
+const maxBuffered = 8 << 20
 
 // Pack writes files as they are now, as an archive for the root of a container.
 // What is gone is an entry too, which removes it there. Of directories only empty
@@ -80,10 +80,10 @@ func packFile(tw *tar.Writer, f File) error {
 		return err
 	}
 	defer file.Close()
-	if h.Size > small {
+	if h.Size > maxBuffered {
 		return packLarge(tw, h, file)
 	}
-	data, err := io.ReadAll(io.LimitReader(file, 2*small))
+	data, err := io.ReadAll(io.LimitReader(file, 2*maxBuffered))
 	if err != nil {
 		return err
 	}

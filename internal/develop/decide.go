@@ -64,12 +64,12 @@ func (rs Rules) Paths() []string {
 // Skip says whether no rule can be about anything in a directory.
 func (rs Rules) Skip(dir string) bool {
 	return !slices.ContainsFunc(rs, func(r rule) bool {
-		return treewatch.Within(dir, r.Path) || treewatch.Within(r.Path, dir) && !passes(r.Path, dir) && !slices.ContainsFunc(r.ignore, func(p *patterns) bool { return p.matchesAll(dir) })
+		return treewatch.Within(dir, r.Path) || treewatch.Within(r.Path, dir) && !hasTempComponent(r.Path, dir) && !slices.ContainsFunc(r.ignore, func(p *patterns) bool { return p.matchesAll(dir) })
 	})
 }
 
 func (r rule) about(path string) bool {
-	return treewatch.Within(r.Path, path) && !passes(r.Path, path) && (r.include == nil || r.include.matches(path)) &&
+	return treewatch.Within(r.Path, path) && !hasTempComponent(r.Path, path) && (r.include == nil || r.include.matches(path)) &&
 		!slices.ContainsFunc(r.ignore, func(p *patterns) bool { return p.matches(path) })
 }
 
@@ -88,7 +88,7 @@ func (rs Rules) Decide(changed []string) map[string]Order {
 		if o.empty() {
 			continue
 		}
-		o = orders[r.service].and(o)
+		o = orders[r.service].merge(o)
 		o.Restart = o.Restart && !o.Rebuild
 		orders[r.service] = o
 	}
@@ -119,9 +119,9 @@ func (rs Rules) Missing(service string, changed, there []string) (o Order) {
 		if r.service != service || !r.Action.Syncs() {
 			continue
 		}
-		o = o.and(r.order(changed))
+		o = o.merge(r.order(changed))
 		if r.Initial {
-			o = o.and(Order{Files: r.order(there).Files})
+			o = o.merge(Order{Files: r.order(there).Files})
 		}
 	}
 	return o

@@ -34,7 +34,7 @@ func (s *Session) has(ctx context.Context, c Container, f File) bool {
 		return s.Daemon.Gone(readErr) && gone(err)
 	}
 	defer r.Close()
-	if err != nil || fi.Size() > small {
+	if err != nil || fi.Size() > maxBuffered {
 		return false
 	}
 	here, err := os.ReadFile(f.Host)
@@ -45,6 +45,6 @@ func (s *Session) has(ctx context.Context, c Container, f File) bool {
 	if _, err := tr.Next(); err != nil {
 		return false
 	}
-	there, err := io.ReadAll(io.LimitReader(tr, 2*small))
+	there, err := io.ReadAll(io.LimitReader(tr, 2*maxBuffered))
 	return err == nil && bytes.Equal(here, there)
 }

@@ -22,8 +22,8 @@ func (o Order) empty() bool {
 	return len(o.Files) == 0 && !o.Restart && len(o.Exec) == 0 && !o.Rebuild
 }
 
-// and is both orders as one.
-func (o Order) and(other Order) Order {
+// merge is both orders as one.
+func (o Order) merge(other Order) Order {
 	byTarget := func(a, b File) int { return strings.Compare(a.Target, b.Target) }
 	files := append(slices.Clone(other.Files), o.Files...) // of two for one target the later rule's counts
 	slices.SortStableFunc(files, byTarget)

@@ -91,9 +91,9 @@ func reaches(pattern, dir string) bool {
 	return true
 }
 
-// passing says whether a name is of a file that comes and goes while an editor
+// isTempFile says whether a name is of a file that comes and goes while an editor
 // saves, or of what a tool keeps beside the code.
-func passing(name string) bool {
+func isTempFile(name string) bool {
 	has := func(prefix, suffix string) bool {
 		return len(name) > len(prefix+suffix) && strings.HasPrefix(name, prefix) && strings.HasSuffix(name, suffix)
 	}
@@ -107,10 +107,10 @@ func passing(name string) bool {
 		has(".", ".kate-swp") || has(".goutputstream-", "") // editors of desktops
 }
 
-// passes says whether something on the way from dir to path is passing.
-func passes(dir, path string) bool {
+// hasTempComponent says whether something on the way from dir to path is passing.
+func hasTempComponent(dir, path string) bool {
 	for name := range strings.SplitSeq(strings.TrimPrefix(path, dir), "/") {
-		if passing(name) {
+		if isTempFile(name) {
 			return true
 		}
 	}

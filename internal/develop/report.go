@@ -17,8 +17,8 @@ type report struct {
 	containers, left int // that have it, that are to get it
 }
 
-// tell takes note that a container has what the reports are about, or is gone.
-func (s *Session) tell(ctx context.Context, reports []*report, has bool) {
+// acknowledge takes note that a container has what the reports are about, or is gone.
+func (s *Session) acknowledge(ctx context.Context, reports []*report, has bool) {
 	for _, r := range reports {
 		if has {
 			r.containers++

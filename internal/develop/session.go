@@ -46,7 +46,7 @@ type Session struct {
 
 	there    []string        // when the session began
 	changed  map[string]bool // since then
-	posts    map[string]*post
+	posts    map[string]*queue
 	done     chan delivery
 	waiting  map[string]bool // services to rebuild
 	building bool
@@ -54,8 +54,8 @@ type Session struct {
 	tasks    sync.WaitGroup
 }
 
-// post is a container and what it is to get next.
-type post struct {
+// queue is a container and what it is to get next.
+type queue struct {
 	Container
 	busy    bool // something is on its way
 	new     bool // it may have what it is to get
@@ -83,7 +83,7 @@ func (s *Session) Run(ctx context.Context) error {
 	defer s.tasks.Wait()
 	defer cancel()
 	s.there, s.changed = s.Tree.Known(), map[string]bool{}
-	s.posts, s.done = map[string]*post{}, make(chan delivery)
+	s.posts, s.done = map[string]*queue{}, make(chan delivery)
 	s.waiting, s.built = map[string]bool{}, make(chan result)
 	changes, failed := make(chan []string), make(chan error, 1)
 	s.tasks.Go(func() {
@@ -101,7 +101,7 @@ func (s *Session) Run(ctx context.Context) error {
 		case paths := <-changes:
 			s.change(ctx, paths)
 		case list := <-s.Containers:
-			s.meet(ctx, list)
+			s.updateContainers(ctx, list)
 		case d := <-s.done:
 			s.delivered(ctx, d)
 		case r := <-s.built:
@@ -137,11 +137,11 @@ func (s *Session) change(ctx context.Context, paths []string) {
 			continue
 		}
 		r := &report{service: service, order: o, begun: time.Now()}
-		for _, p := range s.posts {
-			if p.Service == service {
+		for _, q := range s.posts {
+			if q.Service == service {
 				r.left++
-				p.next, p.reports = p.next.and(o), append(p.reports, r)
-				s.send(ctx, p)
+				q.next, q.reports = q.next.merge(o), append(q.reports, r)
+				s.send(ctx, q)
 			}
 		}
 		if r.left == 0 {
@@ -151,44 +151,44 @@ func (s *Session) change(ctx context.Context, paths []string) {
 	s.build(ctx)
 }
 
-// meet takes note of the containers that there are now. A new one gets what its image has not.
-func (s *Session) meet(ctx context.Context, list []Container) {
+// updateContainers takes note of the containers that there are now. A new one gets what its image has not.
+func (s *Session) updateContainers(ctx context.Context, list []Container) {
 	now := map[string]bool{}
 	for _, c := range list {
 		now[c.ID] = true
-		p := s.posts[c.ID]
-		if p != nil {
-			p.Container = c
+		q := s.posts[c.ID]
+		if q != nil {
+			q.Container = c
 			continue
 		}
-		p = &post{Container: c, new: true, next: s.Rules.Missing(c.Service, slices.Sorted(maps.Keys(s.changed)), s.there)}
+		q = &queue{Container: c, new: true, next: s.Rules.Missing(c.Service, slices.Sorted(maps.Keys(s.changed)), s.there)}
 		if !c.Running { // it has the files before it starts
-			p.next.Restart, p.next.Exec = false, nil
+			q.next.Restart, q.next.Exec = false, nil
 		}
-		s.posts[c.ID] = p
-		s.send(ctx, p)
+		s.posts[c.ID] = q
+		s.send(ctx, q)
 	}
-	for id, p := range s.posts {
+	for id, q := range s.posts {
 		if !now[id] {
-			s.drop(ctx, p)
+			s.drop(ctx, q)
 		}
 	}
 }
 
 // drop forgets a container that is gone. Nobody waits for it any more.
-func (s *Session) drop(ctx context.Context, p *post) {
-	delete(s.posts, p.ID)
-	s.tell(ctx, p.reports, false)
+func (s *Session) drop(ctx context.Context, q *queue) {
+	delete(s.posts, q.ID)
+	s.acknowledge(ctx, q.reports, false)
 }
 
 // send puts the next order of a container on its way, unless one is.
-func (s *Session) send(ctx context.Context, p *post) {
-	if p.busy || p.next.empty() {
+func (s *Session) send(ctx context.Context, q *queue) {
+	if q.busy || q.next.empty() {
 		return
 	}
-	d, c, rest := delivery{id: p.ID, left: p.next, reports: p.reports}, p.Container, retry<<min(p.failed, 3)
-	fresh := p.new
-	p.busy, p.new, p.next, p.reports = true, false, Order{}, nil
+	d, c, rest := delivery{id: q.ID, left: q.next, reports: q.reports}, q.Container, retryDelay<<min(q.failed, 3)
+	fresh := q.new
+	q.busy, q.new, q.next, q.reports = true, false, Order{}, nil
 	s.tasks.Go(func() {
 		if fresh {
 			d.left = s.lacks(ctx, c, d.left)
@@ -207,28 +207,28 @@ func (s *Session) send(ctx context.Context, p *post) {
 	})
 }
 
-// retry is the time until a container is offered again what it could not take; then it doubles, three times.
-const retry = time.Second
+// retryDelay is the time until a container is offered again what it could not take; then it doubles, three times.
+const retryDelay = time.Second
 
 func (s *Session) delivered(ctx context.Context, d delivery) {
-	p := s.posts[d.id]
-	if d.err == nil || p == nil {
-		s.tell(ctx, d.reports, d.err == nil)
+	q := s.posts[d.id]
+	if d.err == nil || q == nil {
+		s.acknowledge(ctx, d.reports, d.err == nil)
 	}
-	if p == nil {
+	if q == nil {
 		return
 	}
-	p.busy = false
+	q.busy = false
 	if d.err != nil {
-		p.failed++
-		if p.failed == 1 && !s.Daemon.Gone(d.err) {
-			s.Say(p.Service, d.err.Error()+"; trying again")
+		q.failed++
+		if q.failed == 1 && !s.Daemon.Gone(d.err) {
+			s.Say(q.Service, d.err.Error()+"; trying again")
 		}
-		p.next, p.reports = d.left.and(p.next), append(d.reports, p.reports...)
+		q.next, q.reports = d.left.merge(q.next), append(d.reports, q.reports...)
 	} else {
-		p.failed = 0
+		q.failed = 0
 	}
-	s.send(ctx, p)
+	s.send(ctx, q)
 }
 
 // deliver does in a container what an order says, and returns what is left of it.

@@ -322,7 +322,7 @@ func TestChangesDuringABuildAreBuilt(t *testing.T) {
 func TestPackedFileMayChangeMeanwhile(t *testing.T) {
 	dir := t.TempDir()
 	large := filepath.Join(dir, "large")
-	if err := os.WriteFile(large, make([]byte, small+10), 0o600); err != nil {
+	if err := os.WriteFile(large, make([]byte, maxBuffered+10), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	r, w := io.Pipe()
@@ -341,10 +341,10 @@ func TestPackedFileMayChangeMeanwhile(t *testing.T) {
 		}
 		names = append(names, h.Name)
 		if h.Name == "large" {
-			if err := os.Truncate(large, small); err != nil {
+			if err := os.Truncate(large, maxBuffered); err != nil {
 				t.Fatal(err)
 			}
-			if n, err := io.Copy(io.Discard, tr); n != small+10 || err != nil {
+			if n, err := io.Copy(io.Discard, tr); n != maxBuffered+10 || err != nil {
 				t.Errorf("%d bytes, %v", n, err)
 			}
 		}

@@ -11,10 +11,10 @@ const (
 	// saves with several calls, and a checkout changes a file every few
 	// microseconds. Most of what a change costs until it is in a container is this.
 	pause = 10 * time.Millisecond
-	// patience is how long a burst may go on to other paths before the first are looked at.
-	patience = 500 * time.Millisecond
-	// endurance is how long a path may change again and again before it is looked at all the same.
-	endurance = time.Second
+	// maxDelay is how long a burst may go on to other paths before the first are looked at.
+	maxDelay = 500 * time.Millisecond
+	// maxPathDelay is how long a path may change again and again before it is looked at all the same.
+	maxPathDelay = time.Second
 )
 
 // burst are paths that the kernel has told of and that were not looked at yet.
@@ -49,12 +49,12 @@ func (b *burst) add(path string, op fsnotify.Op, now time.Time) {
 // take removes the paths that are to be looked at now: those at rest, together,
 // when no more come.
 func (b *burst) take(now time.Time) map[string]touch {
-	if now.Sub(b.grown) < pause && now.Sub(b.begun) < patience {
+	if now.Sub(b.grown) < pause && now.Sub(b.begun) < maxDelay {
 		return nil
 	}
 	ready := map[string]touch{}
 	for path, t := range b.paths {
-		if now.Sub(t.written) >= pause || now.Sub(t.first) >= endurance {
+		if now.Sub(t.written) >= pause || now.Sub(t.first) >= maxPathDelay {
 			ready[path] = t
 			delete(b.paths, path)
 		}

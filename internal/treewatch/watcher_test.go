@@ -15,9 +15,9 @@ import (
 // tree is a directory that is watched, except for what is called "out".
 type tree struct {
 	*testing.T
-	dir  string
-	w    *Watcher
-	told map[string]bool // of what was waited for: on a busy machine it may be told of twice
+	dir      string
+	w        *Watcher
+	reported map[string]bool // of what was waited for: on a busy machine it may be told of twice
 }
 
 func newTree(t *testing.T, files ...string) tree {
@@ -26,7 +26,7 @@ func newTree(t *testing.T, files ...string) tree {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tr := tree{T: t, dir: dir, told: map[string]bool{}}
+	tr := tree{T: t, dir: dir, reported: map[string]bool{}}
 	tr.write(files...)
 	return tr
 }
@@ -77,13 +77,13 @@ func (t tree) sees(want ...string) {
 			switch {
 			case slices.Contains(want, name):
 				seen[name] = true
-			case !t.told[name]:
+			case !t.reported[name]:
 				t.Errorf("%s: is not among %v", name, want)
 			}
 		}
 	}
 	for _, name := range want {
-		t.told[name] = true
+		t.reported[name] = true
 	}
 }
 
@@ -94,7 +94,7 @@ func (t tree) quiet() {
 	defer cancel()
 	changed, err := t.w.Next(ctx)
 	for _, path := range changed {
-		if name, _ := filepath.Rel(t.dir, path); !t.told[name] {
+		if name, _ := filepath.Rel(t.dir, path); !t.reported[name] {
 			t.Errorf("told of %s", name)
 		}
 	}
@@ -226,10 +226,10 @@ func TestBurst(t *testing.T) {
 	if got := b.take(at(pause + 1)); len(got) != 1 || got["a"].written.IsZero() {
 		t.Errorf("a log that is written to holds up a file: %v", got)
 	}
-	for d := pause; d <= endurance; d += pause / 4 {
+	for d := pause; d <= maxPathDelay; d += pause / 4 {
 		b.add("log", fsnotify.Write, at(d))
 	}
-	if got := b.take(at(endurance + 1)); len(got) != 1 {
+	if got := b.take(at(maxPathDelay + 1)); len(got) != 1 {
 		t.Errorf("a log that is written to is never taken: %v", got)
 	}
 	for i := range 100 {

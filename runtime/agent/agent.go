@@ -103,7 +103,7 @@ func (a *Agent) Run(ctx context.Context) error {
 			case out := <-a.done:
 				a.finish(out)
 			case n := <-a.notes:
-				a.say(n)
+				a.post(n)
 				again = true
 			case <-a.report.due:
 				a.report.flush(ctx)
@@ -459,7 +459,7 @@ func (a *Agent) note(ctx context.Context, t stack.Task, message string) {
 	}
 }
 
-func (a *Agent) say(n note) {
+func (a *Agent) post(n note) {
 	if e := a.tasks[n.task]; e != nil && !e.orphan && e.busy {
 		st := e.assignment.Task.Status
 		st.State, st.Message = stack.TaskPreparing, n.message

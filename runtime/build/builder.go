@@ -22,8 +22,8 @@ import (
 // IdleTime after which the program ends.
 const IdleTime = 5 * time.Minute
 
-// endTime is how long the program may take to end.
-const endTime = 10 * time.Second
+// stopTimeout is how long the program may take to end.
+const stopTimeout = 10 * time.Second
 
 // Networks make the network of a RUN.
 type Networks interface {
@@ -65,9 +65,9 @@ func New(c Config) *Builder {
 
 // Used tells whether there is a cache: its records, or what the image store keeps
 // for records that somebody has removed.
-func (b *Builder) Used() bool { return b.records() || b.cfg.Lent() }
+func (b *Builder) Used() bool { return b.hasRecords() || b.cfg.Lent() }
 
-func (b *Builder) records() bool {
+func (b *Builder) hasRecords() bool {
 	_, err := os.Stat(filepath.Join(b.cfg.Settings.DataDir, "cache.db"))
 	return err == nil
 }
@@ -85,7 +85,7 @@ func (b *Builder) Dial(ctx context.Context) (net.Conn, error) {
 		select {
 		case <-b.running.done:
 			conn, err = b.connect(ctx)
-		case <-time.After(endTime):
+		case <-time.After(stopTimeout):
 		case <-ctx.Done():
 		}
 	}
@@ -96,12 +96,12 @@ func (b *Builder) Dial(ctx context.Context) (net.Conn, error) {
 	if b.idle != nil {
 		b.idle.Stop()
 	}
-	return &client{Conn: conn, gone: sync.OnceFunc(b.oneLess)}, nil
+	return &clientConn{Conn: conn, release: sync.OnceFunc(b.release)}, nil
 }
 
 // connect fails when the program has just been killed.
 func (b *Builder) connect(ctx context.Context) (net.Conn, error) {
-	if b.running != nil && b.running.ended() {
+	if b.running != nil && b.running.exited() {
 		b.running = nil
 	}
 	if b.running == nil {
@@ -111,7 +111,7 @@ func (b *Builder) connect(ctx context.Context) (net.Conn, error) {
 		}
 		b.running = p
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, "unix", b.cfg.Settings.Front())
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", b.cfg.Settings.API())
 	if err != nil {
 		return nil, fmt.Errorf("builder: %w", err)
 	}
@@ -122,7 +122,7 @@ func (b *Builder) connect(ctx context.Context) (net.Conn, error) {
 // records are lost, so that it removes what was half-done or is of no use.
 // Nobody has to build for that.
 func (b *Builder) Resume() {
-	if _, err := os.Stat(b.mark()); err != nil && (b.records() || !b.cfg.Lent()) {
+	if _, err := os.Stat(b.runningPath()); err != nil && (b.hasRecords() || !b.cfg.Lent()) {
 		return
 	}
 	conn, err := b.Dial(context.Background())
@@ -141,28 +141,28 @@ func (b *Builder) Resume() {
 // RunningFile is in the data directory while the program runs.
 const RunningFile = "running"
 
-func (b *Builder) mark() string { return filepath.Join(b.cfg.Settings.DataDir, RunningFile) }
+func (b *Builder) runningPath() string { return filepath.Join(b.cfg.Settings.DataDir, RunningFile) }
 
-// client is a connection that counts.
-type client struct {
+// clientConn is a connection that counts.
+type clientConn struct {
 	net.Conn
-	gone func()
+	release func()
 }
 
-func (c *client) Close() error {
-	defer c.gone()
+func (c *clientConn) Close() error {
+	defer c.release()
 	return c.Conn.Close()
 }
 
 // CloseWrite lets a request's end be seen while its answer still comes.
-func (c *client) CloseWrite() error {
+func (c *clientConn) CloseWrite() error {
 	if h, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return h.CloseWrite()
 	}
 	return nil
 }
 
-func (b *Builder) oneLess() {
+func (b *Builder) release() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.clients--
@@ -170,17 +170,17 @@ func (b *Builder) oneLess() {
 		return
 	}
 	if b.idle == nil {
-		b.idle = time.AfterFunc(b.cfg.Idle, b.endIdle)
+		b.idle = time.AfterFunc(b.cfg.Idle, b.stopIfIdle)
 		return
 	}
 	b.idle.Reset(b.cfg.Idle)
 }
 
-func (b *Builder) endIdle() {
+func (b *Builder) stopIfIdle() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.clients == 0 && b.running != nil {
-		b.running.end()
+		b.running.terminate()
 		b.running = nil
 	}
 }
@@ -194,7 +194,7 @@ func (b *Builder) Close() error {
 		b.idle.Stop()
 	}
 	if b.running != nil {
-		b.running.end()
+		b.running.terminate()
 		b.running = nil
 	}
 	return nil
@@ -202,15 +202,15 @@ func (b *Builder) Close() error {
 
 // process is one run of the program and what the daemon serves to it.
 type process struct {
-	cmd   *exec.Cmd
-	stdin io.Closer
-	stop  context.CancelFunc
-	done  chan struct{} // closed when all has ended
+	cmd    *exec.Cmd
+	stdin  io.Closer
+	cancel context.CancelFunc
+	done   chan struct{} // closed when all has ended
 
 	resumed bool // it was started to clean up; guarded by Builder.mu
 }
 
-func (p *process) ended() bool {
+func (p *process) exited() bool {
 	select {
 	case <-p.done:
 		return true
@@ -219,12 +219,12 @@ func (p *process) ended() bool {
 	}
 }
 
-// end ends the program and waits for it.
-func (p *process) end() {
+// terminate ends the program and waits for it.
+func (p *process) terminate() {
 	_ = p.stdin.Close()
 	select {
 	case <-p.done:
-	case <-time.After(endTime):
+	case <-time.After(stopTimeout):
 		_ = p.cmd.Process.Kill() // the kernel cleans up
 		<-p.done
 	}
@@ -241,13 +241,13 @@ func (b *Builder) prepare(s Settings) error {
 		}
 	}
 	// A power cut during a build: nobody knows which of the steps' files had reached the disk.
-	if boot, err := os.ReadFile(b.mark()); err == nil && string(boot) != durable.Boot() {
+	if boot, err := os.ReadFile(b.runningPath()); err == nil && string(boot) != durable.Boot() {
 		b.cfg.Log.Warn("the machine went down while it built: the build cache begins anew")
 		if err := os.Remove(filepath.Join(s.DataDir, "cache.db")); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	return durable.WriteFile(b.mark(), []byte(durable.Boot()), 0o600) // it has to outlive that power cut itself
+	return durable.WriteFile(b.runningPath(), []byte(durable.Boot()), 0o600) // it has to outlive that power cut itself
 }
 
 func (b *Builder) start() (_ *process, err error) {
@@ -286,12 +286,12 @@ func (b *Builder) start() (_ *process, err error) {
 	if err != nil {
 		return nil, err
 	}
-	front, err := listen(s.Front())
+	api, err := listen(s.API())
 	if err != nil {
 		return nil, err
 	}
-	front.SetUnlinkOnClose(false)
-	socket, err := front.File()
+	api.SetUnlinkOnClose(false)
+	socket, err := api.File()
 	if err != nil {
 		return nil, err
 	}
@@ -299,7 +299,7 @@ func (b *Builder) start() (_ *process, err error) {
 	cmd := exec.Command(program, "serve") //nolint:noctx // it outlives the request that starts it
 	cmd.ExtraFiles = []*os.File{socket}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS, Setpgid: true}
-	cmd.Stdout, cmd.Stderr = lines{b.cfg.Log}, lines{b.cfg.Log}
+	cmd.Stdout, cmd.Stderr = logWriter{b.cfg.Log}, logWriter{b.cfg.Log}
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -311,28 +311,28 @@ func (b *Builder) start() (_ *process, err error) {
 	if err := json.NewEncoder(stdin).Encode(s); err != nil {
 		return nil, errors.Join(err, cmd.Process.Kill(), cmd.Wait())
 	}
-	_, _ = front.Close(), socket.Close() // the program has it
+	_, _ = api.Close(), socket.Close() // the program has it
 	b.cfg.Log.Info("builder started", "pid", cmd.Process.Pid)
 	ctx, stop := context.WithCancel(context.Background())
-	p := &process{cmd: cmd, stdin: stdin, stop: stop, done: make(chan struct{})}
-	go b.attend(ctx, p, images, networks)
+	p := &process{cmd: cmd, stdin: stdin, cancel: stop, done: make(chan struct{})}
+	go b.supervise(ctx, p, images, networks)
 	return p, nil
 }
 
-// attend serves the program until it ends, and then takes back what it had.
-func (b *Builder) attend(ctx context.Context, p *process, images, networks net.Listener) {
+// supervise serves the program until it ends, and then takes back what it had.
+func (b *Builder) supervise(ctx context.Context, p *process, images, networks net.Listener) {
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		if err := b.cfg.Lend(ctx, images); err != nil {
 			b.cfg.Log.Error("serve the builder", "error", err)
 		}
 	})
-	desk := newDesk(b.cfg.Networks)
-	serving.Go(func() { desk.serve(ctx, networks) })
+	server := newNetworkServer(b.cfg.Networks)
+	serving.Go(func() { server.serve(ctx, networks) })
 	err := p.cmd.Wait()
-	p.stop()
+	p.cancel()
 	serving.Wait()
-	if cerr := desk.closeAll(); cerr != nil {
+	if cerr := server.closeAll(); cerr != nil {
 		b.cfg.Log.Error("networks of a build", "error", cerr)
 	}
 	if cerr := removeGroups(b.cfg.Settings.CgroupParent); cerr != nil && !errors.Is(cerr, fs.ErrNotExist) {
@@ -342,7 +342,7 @@ func (b *Builder) attend(ctx context.Context, p *process, images, networks net.L
 		b.cfg.Log.Warn("remove what the builder left", "error", rerr)
 	}
 	if err == nil {
-		if err := os.Remove(b.mark()); err != nil {
+		if err := os.Remove(b.runningPath()); err != nil {
 			b.cfg.Log.Warn("the next daemon will clean up after the builder for nothing", "error", err)
 		}
 		b.cfg.Log.Info("builder ended")
@@ -359,10 +359,10 @@ func (b *Builder) attend(ctx context.Context, p *process, images, networks net.L
 	}
 }
 
-// lines are what the program says, for the log.
-type lines struct{ log *slog.Logger }
+// logWriter are what the program says, for the log.
+type logWriter struct{ log *slog.Logger }
 
-func (l lines) Write(p []byte) (int, error) {
+func (l logWriter) Write(p []byte) (int, error) {
 	l.log.Debug("builder", "says", string(p))
 	return len(p), nil
 }

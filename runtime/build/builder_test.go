@@ -20,11 +20,11 @@ func TestMain(m *testing.M) {
 	if len(os.Args) != 2 || os.Args[1] != "serve" {
 		os.Exit(m.Run())
 	}
-	front, err := net.FileListener(os.NewFile(3, "front"))
+	api, err := net.FileListener(os.NewFile(3, "front"))
 	if err != nil {
 		os.Exit(1)
 	}
-	go http.Serve(front, http.NotFoundHandler()) //nolint:errcheck,gosec // it ends with the program
+	go http.Serve(api, http.NotFoundHandler()) //nolint:errcheck,gosec // it ends with the program
 	_, _ = io.Copy(io.Discard, os.Stdin)
 }
 
@@ -53,7 +53,7 @@ func TestIdle(t *testing.T) {
 		}
 		_ = second.Close()
 		<-program.done
-		if _, err := os.Stat(b.mark()); !errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(b.runningPath()); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("it is marked as running: %v", err)
 		}
 	}

@@ -15,8 +15,8 @@ type Settings struct {
 
 	Runtime      string `json:"runtime"` // OCI runtime for RUN
 	CgroupParent string `json:"cgroupParent"`
-	Room         int64  `json:"room"`    // bytes that the cache may use
-	AtOnce       int    `json:"atOnce"`  // steps that run at once
+	CacheLimit   int64  `json:"room"`    // bytes that the cache may use
+	Parallelism  int    `json:"atOnce"`  // steps that run at once
 	Content      string `json:"content"` // directory of the blobs, for reading
 	HostGateway  string `json:"hostGateway,omitempty"`
 
@@ -25,8 +25,8 @@ type Settings struct {
 	CertsDirs          []string            `json:"certsDirs,omitempty"`
 }
 
-// Front is the socket on which the program serves HTTP.
-func (s Settings) Front() string { return filepath.Join(s.RunDir, "build.sock") }
+// API is the socket on which the program serves HTTP.
+func (s Settings) API() string { return filepath.Join(s.RunDir, "build.sock") }
 
 // Images is the socket of the image store, which runtime/image/lend serves.
 func (s Settings) Images() string { return filepath.Join(s.RunDir, "images.sock") }
@@ -37,9 +37,9 @@ func (s Settings) Networks() string { return filepath.Join(s.RunDir, "networks.s
 // Processes is where the program keeps the /proc that the daemon has.
 func (s Settings) Processes() string { return filepath.Join(s.RunDir, "proc") }
 
-// Seen is a path as the daemon sees it. What the daemon has mounted since the
+// DaemonPath is a path as the daemon sees it. What the daemon has mounted since the
 // program started, such as the namespace of a network, is only there.
-func (s Settings) Seen(path string) string {
+func (s Settings) DaemonPath(path string) string {
 	return filepath.Join(s.Processes(), strconv.Itoa(s.Daemon), "root", path)
 }
 

@@ -167,10 +167,10 @@ func (e *Engine) repair(c *container, r *run) error {
 		case <-ctx.Done():
 		}
 	}()
-	told := func(busy *volumes.BusyError) {
+	onWait := func(busy *volumes.BusyError) {
 		e.log.Info("container not stopped yet for its restart", "container", c.name(), "why", busy)
 	}
-	return volumes.Patiently(ctx, told, func() error {
+	return volumes.Patiently(ctx, onWait, func() error {
 		done, err := e.cfg.Volumes.Act(c.id)
 		if err != nil {
 			return err

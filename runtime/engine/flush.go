@@ -53,11 +53,11 @@ func (s *store) synced(again map[string]bool, err error) {
 		text = err.Error()
 	}
 	s.mu.Lock()
-	told := s.told
-	s.told = text
+	previous := s.lastErr
+	s.lastErr = text
 	s.mu.Unlock()
 	switch {
-	case text == told:
+	case text == previous:
 	case err != nil:
 		s.log.Error("records of containers are not safely on disk: tried again every second", "error", err)
 	default:

@@ -71,7 +71,7 @@ func TestHealthEventsOnlyOnChange(t *testing.T) {
 	spec := sh("sleep 1000")
 	spec.Healthcheck = &stack.Healthcheck{Test: []string{"CMD", "sh", "-c", "echo x >> /tmp/probes"}, Interval: 20 * time.Millisecond}
 	id := n.start("steady", spec)
-	told := 0
+	reported := 0
 	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); {
 		if h := n.inspect(id).State.Health; h != nil && len(h.Log) == 5 {
 			break
@@ -81,11 +81,11 @@ func TestHealthEventsOnlyOnChange(t *testing.T) {
 	n.ok(n.Stop(n.ctx(), id, "KILL", nil))
 	n.until(events, func(e runtime.Event) bool {
 		if strings.HasPrefix(e.Action, "health_status") {
-			told++
+			reported++
 		}
 		return e.Action == "die"
 	})
-	if told != 1 {
-		t.Errorf("%d events of health", told)
+	if reported != 1 {
+		t.Errorf("%d events of health", reported)
 	}
 }

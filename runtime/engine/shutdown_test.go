@@ -14,15 +14,15 @@ import (
 // those first that need others, and after its next start all runs that should.
 func TestShutdown(t *testing.T) {
 	n := newNode(t)
-	told := filepath.Join(n.dir, "told")
-	n.ok(os.Mkdir(told, 0o755))
+	signalled := filepath.Join(n.dir, "told")
+	n.ok(os.Mkdir(signalled, 0o755))
 	part := func(name, needs, restart string) string {
 		grace := 20 * time.Second
 		return n.start(name, stack.ContainerSpec{
 			Command:    []string{"sh", "-c", "trap 'sleep 0.3; echo " + name + " >> /told/order; exit 0' USR1; while :; do sleep 0.05; done"},
 			StopSignal: "USR1", StopGrace: &grace, Restart: stack.RestartPolicy{Condition: restart},
 			PreStop: []stack.Hook{{Command: []string{"sh", "-c", "echo before " + name + " >> /told/order"}}},
-			Mounts:  []stack.Mount{{Type: stack.MountBind, Source: told, Target: "/told"}},
+			Mounts:  []stack.Mount{{Type: stack.MountBind, Source: signalled, Target: "/told"}},
 			Labels:  map[string]string{"com.docker.compose.project": "shop", "com.docker.compose.service": name, "com.docker.compose.depends_on": needs},
 		})
 	}
@@ -32,10 +32,10 @@ func TestShutdown(t *testing.T) {
 	once := part("once", "web:service_started:false", "")
 	byHand := part("by-hand", "", "unless-stopped")
 	n.ok(n.Stop(n.ctx(), byHand, "KILL", nil))
-	n.ok(os.Remove(filepath.Join(told, "order")))
+	n.ok(os.Remove(filepath.Join(signalled, "order")))
 
 	n.ok(n.Shutdown(n.ctx()))
-	order, err := os.ReadFile(filepath.Join(told, "order"))
+	order, err := os.ReadFile(filepath.Join(signalled, "order"))
 	n.ok(err)
 	if want := "before once\nonce\nbefore web\nweb\nbefore api\napi\nbefore db\ndb\n"; string(order) != want {
 		t.Errorf("order:\n%s", order)

@@ -25,10 +25,10 @@ type store struct {
 	log  *slog.Logger
 	sync func(path string) error
 
-	mu    sync.Mutex
-	dirty map[string]bool // guarded by mu; directories of containers to sync
-	told  string          // guarded by mu; the last error of a sync, which comes again every second
-	wake  chan struct{}   // buffered; tells flush that there is something
+	mu      sync.Mutex
+	dirty   map[string]bool // guarded by mu; directories of containers to sync
+	lastErr string          // guarded by mu; the last error of a sync, which comes again every second
+	wake    chan struct{}   // buffered; tells flush that there is something
 }
 
 const (

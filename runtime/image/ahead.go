@@ -10,9 +10,9 @@ const (
 	aheadChunks = 8
 )
 
-// ahead reads from its source in a goroutine of its own, so that a layer is
+// aheadReader reads from its source in a goroutine of its own, so that a layer is
 // decompressed while its files are written.
-type ahead struct {
+type aheadReader struct {
 	n int64 // bytes that have been handed out
 
 	full, empty chan []byte
@@ -24,8 +24,8 @@ type ahead struct {
 }
 
 // readAhead begins to read r. Close ends it, after which r is not read any more.
-func readAhead(r io.Reader) *ahead {
-	a := &ahead{full: make(chan []byte, aheadChunks), empty: make(chan []byte, aheadChunks), stop: make(chan struct{})}
+func readAhead(r io.Reader) *aheadReader {
+	a := &aheadReader{full: make(chan []byte, aheadChunks), empty: make(chan []byte, aheadChunks), stop: make(chan struct{})}
 	for range aheadChunks {
 		a.empty <- make([]byte, aheadChunk)
 	}
@@ -49,7 +49,7 @@ func readAhead(r io.Reader) *ahead {
 	return a
 }
 
-func (a *ahead) Read(p []byte) (int, error) {
+func (a *aheadReader) Read(p []byte) (int, error) {
 	for len(a.rest) == 0 {
 		if a.chunk != nil {
 			a.empty <- a.chunk[:aheadChunk]
@@ -67,7 +67,7 @@ func (a *ahead) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func (a *ahead) close() {
+func (a *aheadReader) close() {
 	close(a.stop)
 	a.reader.Wait()
 }

@@ -55,10 +55,10 @@ func (r *registry) explain(err error) error {
 
 // wayRound is what to do about a registry that does not answer.
 func (r *registry) wayRound() string {
-	switch r.aim {
-	case aimLogin, aimStack:
+	switch r.op {
+	case opLogin, opStack:
 		return "check its name and the network"
-	case aimPush:
+	case opPush:
 		return "check the network, or take the image there as a file with `dhow save -o FILE IMAGE`"
 	}
 	return "check the network, or bring the image as a file with `dhow load -i FILE`"
@@ -66,12 +66,12 @@ func (r *registry) wayRound() string {
 
 // notFound says who does not have the image, and who was not there to be asked.
 func (r *registry) notFound() error {
-	switch r.aim {
-	case aimLogin:
+	switch r.op {
+	case opLogin:
 		return fmt.Errorf("%s is no registry: it has no /v2/: %w", r.domain, runtime.ErrNotFound)
-	case aimStack:
+	case opStack:
 		return fmt.Errorf("registry %s has no such stack: %w", r.domain, runtime.ErrNotFound)
-	case aimPush:
+	case opPush:
 		return fmt.Errorf("registry %s has no such repository, and makes none by itself: create it there first: %w", r.domain, runtime.ErrNotFound)
 	}
 	r.mu.Lock()
@@ -128,12 +128,12 @@ func (r *registry) denied(why string) error {
 		who = "with the token given"
 	}
 	what := "the image may not exist"
-	switch r.aim {
-	case aimLogin:
+	switch r.op {
+	case opLogin:
 		return fmt.Errorf("registry %s does not accept this login of %s: %s: %w", r.domain, cmp.Or(user, "a token"), why, runtime.ErrForbidden)
-	case aimStack:
+	case opStack:
 		what = "the stack may not exist"
-	case aimPush:
+	case opPush:
 		what = "the account may not write to this repository"
 	}
 	hint := fmt.Sprintf("%s, or `dhow login %s` is needed", what, r.domain)
@@ -166,7 +166,7 @@ func (s *Store) explainDisk(err error) error {
 // isPassing tells failures that may be gone at the next attempt.
 func isPassing(ctx context.Context, err error) bool {
 	var busy *busyError
-	var unmet unmetError
+	var unmet unreachableError
 	if ctx.Err() != nil || isDiskFull(err) || errors.As(err, &busy) || errors.As(err, &unmet) {
 		return false
 	}

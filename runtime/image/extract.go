@@ -72,7 +72,7 @@ func (e *extractor) Apply(ctx context.Context, d ocispec.Descriptor, mounts []mo
 		return out, err
 	}
 	defer blob.Close()
-	plain, err := compression.DecompressStream(&tellingReader{content.NewReader(blob), c.Progress, 0})
+	plain, err := compression.DecompressStream(&progressReader{content.NewReader(blob), c.Progress, 0})
 	if err != nil {
 		return out, err
 	}
@@ -224,18 +224,18 @@ func likeBelow(dir, name string, lowers []string) error {
 	return errors.Join(os.Lchown(at, int(sys.Uid), int(sys.Gid)), os.Chmod(at, below.Mode()), os.Chtimes(at, below.ModTime(), below.ModTime()))
 }
 
-// tellingReader tells how much has been read.
-type tellingReader struct {
-	r    io.Reader
-	tell func(int64) // may be nil
-	n    int64
+// progressReader tells how much has been read.
+type progressReader struct {
+	r      io.Reader
+	report func(int64) // may be nil
+	n      int64
 }
 
-func (t *tellingReader) Read(p []byte) (int, error) {
+func (t *progressReader) Read(p []byte) (int, error) {
 	n, err := t.r.Read(p)
 	t.n += int64(n)
-	if t.tell != nil {
-		t.tell(t.n)
+	if t.report != nil {
+		t.report(t.n)
 	}
 	return n, err
 }

@@ -24,7 +24,7 @@ import (
 // Lend serves the store to a builder until l is closed or ctx ends.
 func (s *Store) Lend(ctx context.Context, l net.Listener) error {
 	srv := lend.Server(lend.Stores{
-		Content: s.content, Snapshots: s.snaps, Leases: &leasesTogether{Manager: s.leases, db: s.db}, Images: lentNames{s},
+		Content: s.content, Snapshots: s.snaps, Leases: &batchedLeases{Manager: s.leases, db: s.db}, Images: lentNames{s},
 		Context: func(ctx context.Context) context.Context {
 			if _, ok := namespaces.Namespace(ctx); !ok { // who asks for names does not say
 				ctx = namespaces.WithNamespace(ctx, namespace)

@@ -23,16 +23,16 @@ func (s *Store) Login(ctx context.Context, host string, auth runtime.RegistryAut
 		return "", fmt.Errorf("login: %q is no registry: name its host with a dot or a port, as in the names of its images: %w", host, runtime.ErrInvalid)
 	}
 	reg := s.registry(domain, &auth)
-	reg.aim, reg.token = aimLogin, func(t string) { token = t }
+	reg.op, reg.token = opLogin, func(t string) { token = t }
 	defer reg.close()
-	if err := reg.greet(ctx); err != nil {
+	if err := reg.ping(ctx); err != nil {
 		return "", fmt.Errorf("login: %w", reg.explain(err))
 	}
 	return token, nil
 }
 
-// greet asks for the registry's root, which needs a login and nothing else.
-func (r *registry) greet(ctx context.Context) error {
+// ping asks for the registry's root, which needs a login and nothing else.
+func (r *registry) ping(ctx context.Context) error {
 	hosts, err := r.hosts(r.domain)
 	if err != nil {
 		return err

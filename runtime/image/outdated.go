@@ -30,8 +30,8 @@ type StackAnswer struct {
 	Stacks []string          `json:"stacks,omitempty"` // those that exist
 }
 
-// standing is what decides whether an image stays.
-type standing struct {
+// retention is what decides whether an image stays.
+type retention struct {
 	id     string
 	users  int // containers
 	byHand bool
@@ -48,7 +48,7 @@ const replacedFor = time.Hour
 // revisions any more. The images of a stack that was taken down stay for its next
 // up; those that later builds have replaced do not, deployed or not: a machine
 // that only builds would fill up.
-func outdated(list []standing, a StackAnswer) (ids []string) {
+func outdated(list []retention, a StackAnswer) (ids []string) {
 	for _, i := range list {
 		if i.users == 0 && !i.byHand && a.Wanted[i.id] == "" && (i.replaced || slices.Contains(a.Stacks, i.used)) {
 			ids = append(ids, i.id)
@@ -60,8 +60,8 @@ func outdated(list []standing, a StackAnswer) (ids []string) {
 
 // standing of an image. A name keeps it when a person gave it; an image without
 // one is nobody's.
-func (g *group) standing(users int, now time.Time) standing {
-	st := standing{id: g.image.info.ID, users: users, replaced: true}
+func (g *group) standing(users int, now time.Time) retention {
+	st := retention{id: g.image.info.ID, users: users, replaced: true}
 	for _, r := range g.records {
 		named := !strings.HasPrefix(r.Name, danglingPrefix)
 		st.byHand = st.byHand || named && byHand(r)
@@ -128,7 +128,7 @@ func (s *Store) ClearOutdated(ctx context.Context) (runtime.PruneReport, error) 
 	if err != nil {
 		return runtime.PruneReport{}, err
 	}
-	var list []standing
+	var list []retention
 	byID := map[string]*group{}
 	for _, g := range groups {
 		byID[g.image.info.ID] = g

@@ -16,20 +16,20 @@ import (
 func TestOutdated(t *testing.T) {
 	a := StackAnswer{Wanted: map[string]string{"kept": "shop"}, Stacks: []string{"shop"}}
 	for name, c := range map[string]struct {
-		image standing
+		image retention
 		gone  bool
 	}{
-		"of no revision any more":       {standing{id: "old", used: "shop"}, true},
-		"of a kept revision":            {standing{id: "kept", used: "shop"}, false},
-		"a container has it":            {standing{id: "old", used: "shop", users: 1}, false},
-		"a person gave it a name":       {standing{id: "old", used: "shop", byHand: true}, false},
-		"no stack ever had it":          {standing{id: "old"}, false},
-		"its stack was taken down":      {standing{id: "old", used: "gone"}, false},
-		"replaced by a later build":     {standing{id: "old", replaced: true}, true},
-		"replaced, and of a revision":   {standing{id: "kept", used: "gone", replaced: true}, false},
-		"now another stack's, not ours": {standing{id: "kept", used: "gone"}, false},
+		"of no revision any more":       {retention{id: "old", used: "shop"}, true},
+		"of a kept revision":            {retention{id: "kept", used: "shop"}, false},
+		"a container has it":            {retention{id: "old", used: "shop", users: 1}, false},
+		"a person gave it a name":       {retention{id: "old", used: "shop", byHand: true}, false},
+		"no stack ever had it":          {retention{id: "old"}, false},
+		"its stack was taken down":      {retention{id: "old", used: "gone"}, false},
+		"replaced by a later build":     {retention{id: "old", replaced: true}, true},
+		"replaced, and of a revision":   {retention{id: "kept", used: "gone", replaced: true}, false},
+		"now another stack's, not ours": {retention{id: "kept", used: "gone"}, false},
 	} {
-		if got := outdated([]standing{c.image}, a); (len(got) == 1) != c.gone {
+		if got := outdated([]retention{c.image}, a); (len(got) == 1) != c.gone {
 			t.Errorf("%s: gone %v, want %v", name, got, c.gone)
 		}
 	}

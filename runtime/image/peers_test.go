@@ -333,7 +333,7 @@ func TestSilentPeers(t *testing.T) {
 		return true
 	})
 	d := n.by["d"]
-	d.near.answer, d.near.stall = 200*time.Millisecond, 100*time.Millisecond
+	d.peerClient.answer, d.peerClient.stall = 200*time.Millisecond, 100*time.Millisecond
 	if _, err := d.Pull(t.Context(), "app:1", runtime.PullOptions{Digest: built.Target.Digest.String(), NoRegistry: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -341,7 +341,7 @@ func TestSilentPeers(t *testing.T) {
 	if got := n.asked("c", layer.Digest.String()); len(got) != 1 || !strings.HasSuffix(got[0], "bytes=1000-") {
 		t.Errorf("c was asked for %q", got)
 	}
-	if !d.near.isSilent("a") {
+	if !d.peerClient.isSilent("a") {
 		t.Error("a node that does not answer is not left alone")
 	}
 }

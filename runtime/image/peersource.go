@@ -24,9 +24,9 @@ import (
 )
 
 const (
-	hedge    = 250 * time.Millisecond // until another node is asked for a manifest beside the first
-	lackFor  = 2 * time.Second        // that a node which lacks something is not asked for it again
-	patience = 3 * time.Second        // with busy nodes, where there is a registry too
+	hedge        = 250 * time.Millisecond // until another node is asked for a manifest beside the first
+	lackFor      = 2 * time.Second        // that a node which lacks something is not asked for it again
+	busyPeerWait = 3 * time.Second        // with busy nodes, where there is a registry too
 )
 
 // peerSource fetches one image from other nodes, and what they do not give
@@ -41,7 +41,7 @@ type peerSource struct {
 	mu        sync.Mutex
 	keys      []string                          // that Peers is asked for; guarded by mu
 	manifests map[digest.Digest][]byte          // guarded by mu
-	useless   map[string]useless                // by node and digest; guarded by mu
+	useless   map[string]skipReason             // by node and digest; guarded by mu
 	gave      map[digest.Digest]map[string]bool // who sent bytes of a blob; guarded by mu
 	from      map[string]bool                   // names of nodes that sent any; guarded by mu
 }
@@ -52,7 +52,7 @@ func (s *Store) peerSource(name reference.Named, p *progress) *peerSource {
 		return nil
 	}
 	return &peerSource{store: s, peers: s.cfg.Peers, name: name.Name(), progress: p,
-		manifests: map[digest.Digest][]byte{}, useless: map[string]useless{}, gave: map[digest.Digest]map[string]bool{}, from: map[string]bool{}}
+		manifests: map[digest.Digest][]byte{}, useless: map[string]skipReason{}, gave: map[digest.Digest]map[string]bool{}, from: map[string]bool{}}
 }
 
 // resolve finds the first of refs (tags, digests, image IDs) that another node
@@ -68,7 +68,7 @@ func (p *peerSource) resolve(ctx context.Context, refs ...string) (ocispec.Descr
 		p.learn(key)
 		d, node, err := p.manifest(ctx, key, ref)
 		if err == nil {
-			p.progress.say("", "Pulling from node "+p.peers.Name(node))
+			p.progress.status("", "Pulling from node "+p.peers.Name(node))
 			p.learn(d.Digest.String())
 			return d, nil
 		}
@@ -96,7 +96,7 @@ type manifestAnswer struct {
 // manifest asks one node after the other, and the next one early when an
 // answer takes its time, so that a node that has just died costs little.
 func (p *peerSource) manifest(ctx context.Context, key, ref string) (ocispec.Descriptor, string, error) {
-	nodes, said := p.candidates(ctx, []string{key}, digest.Digest(ref))
+	nodes, reasons := p.candidates(ctx, []string{key}, digest.Digest(ref))
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	answers := make(chan manifestAnswer, len(nodes))
@@ -110,7 +110,7 @@ func (p *peerSource) manifest(ctx context.Context, key, ref string) (ocispec.Des
 		asking++
 		go func() {
 			a := manifestAnswer{node: node}
-			a.desc, a.data, a.err = p.store.near.manifest(ctx, p.peers, node, p.name, ref)
+			a.desc, a.data, a.err = p.store.peerClient.manifest(ctx, p.peers, node, p.name, ref)
 			answers <- a
 		}()
 	}
@@ -129,17 +129,17 @@ func (p *peerSource) manifest(ctx context.Context, key, ref string) (ocispec.Des
 				a.err = fits(a, ref)
 			}
 			if a.err == nil {
-				p.store.near.heard(a.node, true)
+				p.store.peerClient.observe(a.node, true)
 				p.mu.Lock()
 				p.manifests[a.desc.Digest] = a.data
 				p.mu.Unlock()
 				return a.desc, a.node, nil
 			}
-			said = append(said, p.judge(ctx, a.node, digest.Digest(ref), a.err)...)
+			reasons = append(reasons, p.judge(ctx, a.node, digest.Digest(ref), a.err)...)
 			next()
 		}
 	}
-	return ocispec.Descriptor{}, "", nobody(said)
+	return ocispec.Descriptor{}, "", noPeer(reasons)
 }
 
 // fits checks that an answer is what was asked for: the digest itself, or the
@@ -157,7 +157,7 @@ func fits(a manifestAnswer, ref string) error {
 }
 
 // candidates are the nodes worth asking for something, and what is known of the others.
-func (p *peerSource) candidates(ctx context.Context, keys []string, d digest.Digest) (nodes []string, said []error) {
+func (p *peerSource) candidates(ctx context.Context, keys []string, d digest.Digest) (nodes []string, reasons []error) {
 	for _, key := range keys {
 		for _, node := range p.peers.Peers(ctx, key) {
 			if slices.Contains(nodes, node) {
@@ -168,22 +168,22 @@ func (p *peerSource) candidates(ctx context.Context, keys []string, d digest.Dig
 			p.mu.Unlock()
 			switch {
 			case u.why != "":
-				said = append(said, fmt.Errorf("node %s %s", p.peers.Name(node), u.why))
+				reasons = append(reasons, fmt.Errorf("node %s %s", p.peers.Name(node), u.why))
 			case time.Now().Before(u.until):
-			case p.store.near.isSilent(node):
-				said = append(said, &silentError{p.peers.Name(node), "did not answer a moment ago"})
+			case p.store.peerClient.isSilent(node):
+				reasons = append(reasons, &noResponseError{p.peers.Name(node), "did not answer a moment ago"})
 			default:
 				nodes = append(nodes, node)
 			}
 		}
 	}
-	return nodes, said
+	return nodes, reasons
 }
 
-// silentError is a node that may have what is asked for, but did not answer.
-type silentError struct{ node, why string }
+// noResponseError is a node that may have what is asked for, but did not answer.
+type noResponseError struct{ node, why string }
 
-func (e *silentError) Error() string { return "node " + e.node + ": " + e.why }
+func (e *noResponseError) Error() string { return "node " + e.node + ": " + e.why }
 
 // judge remembers why a node did not give something, and says it. A node that
 // is busy says nothing.
@@ -192,54 +192,54 @@ func (p *peerSource) judge(ctx context.Context, node string, d digest.Digest, er
 	case ctx.Err() != nil, errors.Is(err, errBusy):
 		return nil
 	case errors.Is(err, errLacks):
-		p.store.near.heard(node, true)
-		p.blame(node, d, useless{until: time.Now().Add(lackFor)})
+		p.store.peerClient.observe(node, true)
+		p.blame(node, d, skipReason{until: time.Now().Add(lackFor)})
 		return nil // the list of nodes was only a guess
 	}
-	p.store.near.heard(node, false)
+	p.store.peerClient.observe(node, false)
 	p.store.log.Info("node does not send an image", "peer", node, "image", p.name, "digest", d, "error", err)
-	return []error{&silentError{p.peers.Name(node), err.Error()}}
+	return []error{&noResponseError{p.peers.Name(node), err.Error()}}
 }
 
-// useless is why a node is not asked for something again.
-type useless struct {
+// skipReason is why a node is not asked for something again.
+type skipReason struct {
 	why   string    // for good
 	until time.Time // it may have it by then
 }
 
-func (p *peerSource) blame(node string, d digest.Digest, u useless) {
+func (p *peerSource) blame(node string, d digest.Digest, u skipReason) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.useless[node+" "+d.String()] = u
 }
 
-// nobody is the error when no node gives something.
-func nobody(said []error) error {
-	var silent *silentError
-	if err := errors.Join(said...); err != nil {
+// noPeer is the error when no node gives something.
+func noPeer(reasons []error) error {
+	var silent *noResponseError
+	if err := errors.Join(reasons...); err != nil {
 		kind := runtime.ErrNotFound
 		if errors.As(err, &silent) {
 			kind = runtime.ErrUnavailable
 		}
-		return &nobodyError{strings.ReplaceAll(err.Error(), "\n", ", "), kind}
+		return &noPeerError{strings.ReplaceAll(err.Error(), "\n", ", "), kind}
 	}
-	return &nobodyError{"", runtime.ErrNotFound}
+	return &noPeerError{"", runtime.ErrNotFound}
 }
 
-// nobodyError tells that no other node gave an image, and why.
-type nobodyError struct {
-	said string
-	kind error
+// noPeerError tells that no other node gave an image, and why.
+type noPeerError struct {
+	reasons string
+	kind    error
 }
 
-func (e *nobodyError) Error() string {
-	if e.said == "" {
+func (e *noPeerError) Error() string {
+	if e.reasons == "" {
 		return "no other node has it"
 	}
-	return "no other node gives it (" + e.said + ")"
+	return "no other node gives it (" + e.reasons + ")"
 }
 
-func (e *nobodyError) Unwrap() error { return e.kind }
+func (e *noPeerError) Unwrap() error { return e.kind }
 
 // Fetch opens a blob or manifest. It connects when it is first read.
 func (p *peerSource) Fetch(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
@@ -282,7 +282,7 @@ func (p *peerSource) open(ctx context.Context, d ocispec.Descriptor, offset int6
 		p.mu.Lock()
 		keys := slices.Clone(p.keys)
 		p.mu.Unlock()
-		nodes, said := p.candidates(ctx, keys, d.Digest)
+		nodes, reasons := p.candidates(ctx, keys, d.Digest)
 		if i := slices.Index(nodes, last); i >= 0 { // whoever broke off comes last
 			nodes = append(slices.Delete(nodes, i, i+1), last)
 		}
@@ -296,10 +296,10 @@ func (p *peerSource) open(ctx context.Context, d ocispec.Descriptor, offset int6
 				return nil, "", ctx.Err()
 			}
 			busy = busy || errors.Is(err, errBusy)
-			said = append(said, p.judge(ctx, node, d.Digest, err)...)
+			reasons = append(reasons, p.judge(ctx, node, d.Digest, err)...)
 		}
-		if !busy || p.registry != nil && time.Since(began) > patience {
-			return nil, "", nobody(said)
+		if !busy || p.registry != nil && time.Since(began) > busyPeerWait {
+			return nil, "", noPeer(reasons)
 		}
 		select {
 		case <-ctx.Done():
@@ -311,16 +311,16 @@ func (p *peerSource) open(ctx context.Context, d ocispec.Descriptor, offset int6
 }
 
 func (p *peerSource) openAt(ctx context.Context, node string, d ocispec.Descriptor, offset int64) (io.ReadCloser, error) {
-	release := p.store.near.take(node)
+	release := p.store.peerClient.take(node)
 	if release == nil {
 		return nil, errBusy
 	}
-	body, err := p.store.near.blob(ctx, p.peers, node, p.name, d, offset)
+	body, err := p.store.peerClient.blob(ctx, p.peers, node, p.name, d, offset)
 	if err != nil {
 		release()
 		return nil, err
 	}
-	p.store.near.heard(node, true)
+	p.store.peerClient.observe(node, true)
 	name := p.peers.Name(node)
 	p.mu.Lock()
 	if p.gave[d.Digest] == nil {
@@ -350,7 +350,7 @@ func (p *peerSource) damaged(d digest.Digest) bool {
 	p.mu.Unlock()
 	for _, node := range nodes {
 		p.store.log.Warn("node sent a damaged blob; suspect its disk", "peer", node, "image", p.name, "digest", d)
-		p.blame(node, d, useless{why: "sends it damaged"})
+		p.blame(node, d, skipReason{why: "sends it damaged"})
 	}
 	return len(nodes) > 0
 }

@@ -34,8 +34,8 @@ func newProgress(emit func(runtime.Progress), final string) *progress {
 		chains: map[digest.Digest]ocispec.Descriptor{}, layers: map[digest.Digest][]ocispec.Descriptor{}, known: map[digest.Digest]bool{}}
 }
 
-// say reports on the image as a whole.
-func (p *progress) say(id, status string) {
+// status reports on the image as a whole.
+func (p *progress) status(id, status string) {
 	if p.emit != nil {
 		p.emit(runtime.Progress{ID: id, Status: status})
 	}
@@ -105,7 +105,7 @@ func (p *progress) announce(s *Store, h images.HandlerFunc, check func(configFil
 					return nil, err
 				}
 			}
-			p.tell(ctx, s, d.Digest, c.RootFS.DiffIDs)
+			p.reportLayers(ctx, s, d.Digest, c.RootFS.DiffIDs)
 		}
 		return children, nil
 	}
@@ -126,7 +126,7 @@ func (p *progress) learn(children []ocispec.Descriptor) {
 	p.layers[config] = layers
 }
 
-func (p *progress) tell(ctx context.Context, s *Store, config digest.Digest, diffIDs []digest.Digest) {
+func (p *progress) reportLayers(ctx context.Context, s *Store, config digest.Digest, diffIDs []digest.Digest) {
 	if p.emit == nil || p.final == "" {
 		return
 	}

@@ -52,7 +52,7 @@ func (s *Store) pull(ctx context.Context, name reference.Named, opt runtime.Pull
 	reg := s.registry(reference.Domain(name), opt.Auth)
 	defer reg.close()
 	p := newProgress(opt.Progress, "Pull complete")
-	reg.say = func(status string) { p.say("", status) }
+	reg.onWait = func(status string) { p.status("", status) }
 	src := &source{name: name, opt: opt, registry: reg, peers: s.peerSource(name, p), progress: p}
 	if opt.NoPeers {
 		src.peers = nil

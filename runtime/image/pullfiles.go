@@ -36,7 +36,7 @@ func (s *Store) PullFiles(ctx context.Context, ref string, auth *runtime.Registr
 	}
 	ctx = s.context(ctx)
 	reg := s.registry(reference.Domain(name), auth)
-	reg.aim = aimStack
+	reg.op = opStack
 	defer reg.close()
 	src := &source{name: name, registry: reg, progress: newProgress(nil, "")}
 	target, fetcher, err := src.fromRegistry(ctx)

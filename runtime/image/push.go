@@ -109,11 +109,11 @@ func (s *Store) findOrFetch(ctx context.Context, name reference.NamedTagged, opt
 // transmit sends out to the registry of name, and gives it that name there.
 func (s *Store) transmit(ctx context.Context, name reference.NamedTagged, out *outgoing, opt runtime.PushOptions) error {
 	reg := s.registry(reference.Domain(name), opt.Auth)
-	reg.aim = aimPush
+	reg.op = opPush
 	defer reg.close()
 	p := newProgress(opt.Progress, "")
-	reg.say = func(status string) { p.say("", status) }
-	t := &sending{store: s, out: out, progress: p, statuses: docker.NewInMemoryTracker()}
+	reg.onWait = func(status string) { p.status("", status) }
+	t := &upload{store: s, out: out, progress: p, statuses: docker.NewInMemoryTracker()}
 	resolver := docker.NewResolver(docker.ResolverOptions{Hosts: reg.hosts, Headers: userAgent(), Tracker: t.statuses})
 	var err error
 	if t.pusher, err = resolver.Pusher(ctx, name.String()+"@"+out.target.Digest.String()); err != nil {
@@ -139,8 +139,8 @@ func (s *Store) hold(ctx context.Context, target digest.Digest) (context.Context
 	return ctx, l, nil
 }
 
-// sending is one transfer to a registry.
-type sending struct {
+// upload is one transfer to a registry.
+type upload struct {
 	store    *Store
 	out      *outgoing
 	pusher   remotes.Pusher
@@ -149,14 +149,14 @@ type sending struct {
 	met      atomic.Bool // the registry has answered
 }
 
-// unmetError is of a registry that has never answered: to ask again is no use.
-type unmetError struct{ error }
+// unreachableError is of a registry that has never answered: to ask again is no use.
+type unreachableError struct{ error }
 
-func (e unmetError) Unwrap() error { return e.error }
+func (e unreachableError) Unwrap() error { return e.error }
 
 // run sends what is named before what names it: a registry refuses a manifest
 // whose layers it does not have, and the tag comes last.
-func (t *sending) run(ctx context.Context) error {
+func (t *upload) run(ctx context.Context) error {
 	for _, d := range t.out.blobs {
 		if images.IsLayerType(d.MediaType) {
 			t.progress.layer(d, "Preparing", 0)
@@ -178,7 +178,7 @@ func (t *sending) run(ctx context.Context) error {
 	return nil
 }
 
-func (t *sending) send(ctx context.Context, d ocispec.Descriptor) error {
+func (t *upload) send(ctx context.Context, d ocispec.Descriptor) error {
 	err := retry(ctx, func() error { return t.once(ctx, d) })
 	if err != nil {
 		return fmt.Errorf("send %s %s: %w", mediaType(d), short(d.Digest), err)
@@ -201,14 +201,14 @@ func (t *sending) send(ctx context.Context, d ocispec.Descriptor) error {
 	return nil
 }
 
-func (t *sending) once(ctx context.Context, d ocispec.Descriptor) error {
+func (t *upload) once(ctx context.Context, d ocispec.Descriptor) error {
 	w, err := t.pusher.Push(ctx, d)
 	var status remoteerrors.ErrUnexpectedStatus
 	switch {
 	case err == nil, errdefs.IsAlreadyExists(err), errors.As(err, &status):
 		t.met.Store(true)
 	case !t.met.Load():
-		return unmetError{err}
+		return unreachableError{err}
 	}
 	if errdefs.IsAlreadyExists(err) {
 		return nil
@@ -231,7 +231,7 @@ func (t *sending) once(ctx context.Context, d ocispec.Descriptor) error {
 	return err
 }
 
-func (t *sending) open(ctx context.Context, d ocispec.Descriptor) (content.ReaderAt, error) {
+func (t *upload) open(ctx context.Context, d ocispec.Descriptor) (content.ReaderAt, error) {
 	if data, ok := t.out.made[d.Digest]; ok {
 		return madeReader{bytes.NewReader(data)}, nil
 	}

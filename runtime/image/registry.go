@@ -34,14 +34,14 @@ var defaultCertsDirs = []string{"/etc/dhow/certs.d", "/etc/docker/certs.d"}
 
 func userAgent() http.Header { return http.Header{"User-Agent": {"dhow"}} }
 
-// aim is what somebody wants of a registry.
-type aim int
+// operation is what somebody wants of a registry.
+type operation int
 
 const (
-	aimPull aim = iota
-	aimPush
-	aimLogin
-	aimStack // the files of one
+	opPull operation = iota
+	opPush
+	opLogin
+	opStack // the files of one
 )
 
 // registry is the way to the registry of one image, for one transfer.
@@ -52,9 +52,9 @@ type registry struct {
 	creds  *credentials
 	trs    []*http.Transport
 	most   time.Duration // that a request waits for a busy registry
-	aim    aim           // what the errors are about
+	op     operation     // what the errors are about
 	token  func(string)  // gets the identity token that the registry gives for a password; nil: none is asked for
-	say    func(string)  // what is waited for; nil: nobody listens
+	onWait func(string)  // what is waited for; nil: nobody listens
 
 	mu     sync.Mutex
 	silent []string // addresses that did not answer; guarded by mu
@@ -115,9 +115,9 @@ func (r *registry) host(host, scheme string, auth *runtime.RegistryAuth, most ti
 	if insecure && !private {
 		client.Transport = docker.NewHTTPFallback(tr)
 	}
-	client.Transport = patient{client.Transport, most, r.say}
+	client.Transport = retryAfterTransport{client.Transport, most, r.onWait}
 	tokens := r.tokenClient(client)
-	client.Transport = ownHost{client.Transport, &url.URL{Scheme: scheme, Host: host}, insecure}
+	client.Transport = hostBoundTransport{client.Transport, &url.URL{Scheme: scheme, Host: host}, insecure}
 	h := docker.RegistryHost{Client: client, Host: host, Scheme: scheme, Path: "/v2", Header: userAgent(),
 		Capabilities: docker.HostCapabilityPull | docker.HostCapabilityResolve | docker.HostCapabilityPush}
 	if auth != nil && auth.RegistryToken != "" {
@@ -247,15 +247,15 @@ func (r *registry) dial(ctx context.Context, network, addr string) (net.Conn, er
 		return nil, err
 	}
 	stall := r.store.stall
-	if r.aim == aimPush {
-		stall *= pushPatience
+	if r.op == opPush {
+		stall *= pushTimeoutFactor
 	}
 	return &liveConn{conn, stall}, nil
 }
 
-// pushPatience is how much longer a registry may be silent during a push: it
+// pushTimeoutFactor is how much longer a registry may be silent during a push: it
 // answers when it has written a whole layer to its storage, which may be far away.
-const pushPatience = 5
+const pushTimeoutFactor = 5
 
 // liveConn fails when no byte goes either way for too long, so that a transfer
 // with a registry that has gone silent is tried again instead of hanging.

@@ -19,19 +19,19 @@ type served struct {
 	keep time.Duration
 
 	mu     sync.Mutex
-	held   map[digest.Digest]*holding   // by manifest; guarded by mu
-	blobs  map[digest.Digest][]*holding // by config and layer; guarded by mu
-	closed bool                         // guarded by mu
+	held   map[digest.Digest]*servedImage   // by manifest; guarded by mu
+	blobs  map[digest.Digest][]*servedImage // by config and layer; guarded by mu
+	closed bool                             // guarded by mu
 }
 
-type holding struct {
+type servedImage struct {
 	image *resolved
 	lease *lease
 	timer *time.Timer
 }
 
 func newServed() *served {
-	return &served{keep: servedFor, held: map[digest.Digest]*holding{}, blobs: map[digest.Digest][]*holding{}}
+	return &served{keep: servedFor, held: map[digest.Digest]*servedImage{}, blobs: map[digest.Digest][]*servedImage{}}
 }
 
 // hold keeps the content of an image until it has not been asked for for a while.
@@ -55,7 +55,7 @@ func (v *served) hold(s *Store, r *resolved) error {
 		l.end(ctx)
 		return err
 	}
-	h := &holding{image: r, lease: l}
+	h := &servedImage{image: r, lease: l}
 	h.timer = time.AfterFunc(v.keep, func() { v.release(s, h) })
 	v.held[r.manifest.Digest] = h
 	for _, d := range r.blobs() {
@@ -83,7 +83,7 @@ func (v *served) touch(d digest.Digest) {
 }
 
 // release lets go of an image, and collects what nothing else holds.
-func (v *served) release(s *Store, h *holding) {
+func (v *served) release(s *Store, h *servedImage) {
 	v.mu.Lock()
 	if v.closed || v.held[h.image.manifest.Digest] != h {
 		v.mu.Unlock()
@@ -103,10 +103,10 @@ func (v *served) release(s *Store, h *holding) {
 	}
 }
 
-func (v *served) dropLocked(h *holding) {
+func (v *served) dropLocked(h *servedImage) {
 	delete(v.held, h.image.manifest.Digest)
 	for _, d := range h.image.blobs() {
-		var rest []*holding
+		var rest []*servedImage
 		for _, o := range v.blobs[d] {
 			if o != h {
 				rest = append(rest, o)

@@ -52,7 +52,7 @@ func (s *source) resolve(ctx context.Context) (ocispec.Descriptor, remotes.Fetch
 	d, fetcher, err := s.fromRegistry(ctx)
 	if err == nil {
 		s.public = true
-		s.progress.say(tagOf(s.name), "Pulling from "+reference.Path(s.name))
+		s.progress.status(tagOf(s.name), "Pulling from "+reference.Path(s.name))
 		if s.peers == nil {
 			return d, fetcher, nil
 		}
@@ -99,7 +99,7 @@ func (s *source) pinned() (refs []string) {
 
 func (s *source) nowhere(nodes error) error {
 	if nodes == nil {
-		nodes = &nobodyError{kind: runtime.ErrNotFound}
+		nodes = &noPeerError{kind: runtime.ErrNotFound}
 	}
 	return fmt.Errorf("it is not on this node, and %w; load it with `dhow load -i FILE`, or allow the registry by its pull_policy", nodes)
 }
@@ -131,15 +131,15 @@ func (s *source) fromRegistry(ctx context.Context) (ocispec.Descriptor, remotes.
 
 // report says what came of the pull, in Docker's words.
 func (s *source) report(before, after *found, target ocispec.Descriptor) {
-	s.progress.say("", "Digest: "+target.Digest.String())
+	s.progress.status("", "Digest: "+target.Digest.String())
 	name := reference.FamiliarString(s.name)
 	switch {
 	case before != nil && before.image.id() == after.image.id():
-		s.progress.say("", "Status: Image is up to date for "+name)
+		s.progress.status("", "Status: Image is up to date for "+name)
 	case s.peers != nil && len(s.peers.sources()) > 0:
-		s.progress.say("", "Status: Downloaded newer image for "+name+" from "+s.from())
+		s.progress.status("", "Status: Downloaded newer image for "+name+" from "+s.from())
 	default:
-		s.progress.say("", "Status: Downloaded newer image for "+name)
+		s.progress.status("", "Status: Downloaded newer image for "+name)
 	}
 }
 

@@ -84,17 +84,17 @@ type Store struct {
 	leases    leases.Manager
 	extractor *extractor
 
-	locks    *keyedLocks                                                       // by name, blob and chain
-	logger   *log.Entry                                                        // containerd's words, into log
-	cache    cache                                                             // of what never changes
-	recorded recordCache                                                       // names
-	gc       sync.RWMutex                                                      // held for reading while a container takes a chain, for writing while views are dropped
-	served   *served                                                           // to other nodes
-	near     *neighbours                                                       // how they answered lately
-	work     sync.WaitGroup                                                    // background collection
-	options  []string                                                          // of every overlay mount
-	dial     func(ctx context.Context, network, addr string) (net.Conn, error) // to registries
-	stall    time.Duration                                                     // silence after which a registry\'s connection is given up
+	locks      *keyedLocks                                                       // by name, blob and chain
+	logger     *log.Entry                                                        // containerd's words, into log
+	cache      cache                                                             // of what never changes
+	recorded   recordCache                                                       // names
+	gc         sync.RWMutex                                                      // held for reading while a container takes a chain, for writing while views are dropped
+	served     *served                                                           // to other nodes
+	peerClient *peerClient                                                       // how they answered lately
+	work       sync.WaitGroup                                                    // background collection
+	options    []string                                                          // of every overlay mount
+	dial       func(ctx context.Context, network, addr string) (net.Conn, error) // to registries
+	stall      time.Duration                                                     // silence after which a registry\'s connection is given up
 }
 
 // Open opens or creates the store in c.DataDir. What an earlier process left
@@ -114,7 +114,7 @@ func open(c Config) (*Store, error) {
 	if strings.ContainsAny(c.DataDir, ":,\\") { // they separate overlay's options
 		return nil, fmt.Errorf("data dir must not contain a colon, comma or backslash: %w", runtime.ErrInvalid)
 	}
-	s := &Store{cfg: c, log: c.Log, dial: dialRegistry, stall: stallTime, locks: newKeyedLocks(), cache: newCache(), served: newServed(), near: newNeighbours(),
+	s := &Store{cfg: c, log: c.Log, dial: dialRegistry, stall: stallTime, locks: newKeyedLocks(), cache: newCache(), served: newServed(), peerClient: newPeerClient(),
 		rootfs: filepath.Join(c.DataDir, "rootfs"), pins: filepath.Join(c.DataDir, "pins")}
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)

@@ -16,16 +16,16 @@ import (
 // back later. A limit of hours is for the person to know.
 const mostWait = 5 * time.Minute
 
-// ownHost keeps the registry's credentials from everybody else: registries
+// hostBoundTransport keeps the registry's credentials from everybody else: registries
 // redirect to the servers of their storage, and Go lets a header go along to
 // another port or a subdomain.
-type ownHost struct {
+type hostBoundTransport struct {
 	http.RoundTripper
 	own      *url.URL
 	insecure bool // http and https are the same
 }
 
-func (t ownHost) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t hostBoundTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Header.Get("Authorization") != "" && !sameHost(r.URL, t.own, t.insecure) {
 		r = r.Clone(r.Context())
 		r.Header.Del("Authorization")
@@ -73,12 +73,12 @@ func (r *registry) ownCredentials(own string, get func(string) (string, string, 
 	})
 }
 
-// patient waits when a registry asks to come back later (429, or 503 with
+// retryAfterTransport waits when a registry asks to come back later (429, or 503 with
 // Retry-After), at most for most in all.
-type patient struct {
+type retryAfterTransport struct {
 	http.RoundTripper
-	most time.Duration
-	say  func(string) // what is waited for; may be nil
+	most   time.Duration
+	onWait func(string) // what is waited for; may be nil
 }
 
 // busyError is a registry's wish to be left alone for longer than we wait.
@@ -91,7 +91,7 @@ func (e *busyError) Error() string {
 	return fmt.Sprintf("%s answers %s and asks to come back in %s", e.host, e.status, e.after.Round(time.Second))
 }
 
-func (t patient) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t retryAfterTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	left, next := t.most, time.Second
 	for {
 		resp, err := t.RoundTripper.RoundTrip(r)
@@ -114,8 +114,8 @@ func (t patient) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		left -= wait
 		_ = resp.Body.Close()
-		if t.say != nil {
-			t.say(fmt.Sprintf("Waiting %s: %s answers %s", wait.Round(time.Second), r.URL.Host, resp.Status))
+		if t.onWait != nil {
+			t.onWait(fmt.Sprintf("Waiting %s: %s answers %s", wait.Round(time.Second), r.URL.Host, resp.Status))
 		}
 		select {
 		case <-r.Context().Done():

@@ -8,9 +8,10 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/dhow-project/dhow/stack"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
+
+	"github.com/dhow-project/dhow/stack"
 )
 
 // rlimits by the name that people write.
@@ -30,8 +31,8 @@ var nofile = Rlimit{Soft: 1024, Hard: 524288}
 // rlimits of the process. Without CAP_SYS_RESOURCE nothing can be raised above
 // the hard limit that the daemon itself has.
 func (b *builder) rlimits() error {
-	told := slices.ContainsFunc(b.in.Spec.Ulimits, func(u stack.Ulimit) bool { return u.Name == "nofile" })
-	if !told && !b.in.Inherit {
+	explicit := slices.ContainsFunc(b.in.Spec.Ulimits, func(u stack.Ulimit) bool { return u.Name == "nofile" })
+	if !explicit && !b.in.Inherit {
 		own := nofile
 		if have, ok := b.in.Facts.Rlimits["nofile"]; ok && !b.in.Facts.SysResource {
 			own.Hard = min(own.Hard, have.Hard)

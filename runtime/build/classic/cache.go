@@ -20,13 +20,13 @@ import (
 func (b *builder) cache(w http.ResponseWriter, r *http.Request) {
 	c, err := b.connect(r.Context())
 	if err != nil {
-		refuse(w, err)
+		writeError(w, err)
 		return
 	}
 	defer c.Close() //nolint:errcheck // what it answered is here
 	usage, err := c.DiskUsage(r.Context())
 	if err != nil {
-		refuse(w, err)
+		writeError(w, err)
 		return
 	}
 	out := make([]build.CacheRecord, 0, len(usage))
@@ -41,12 +41,12 @@ func (b *builder) cache(w http.ResponseWriter, r *http.Request) {
 func (b *builder) prune(w http.ResponseWriter, r *http.Request) {
 	opt, err := readPrune(r.URL.Query())
 	if err != nil {
-		refuse(w, err)
+		writeError(w, err)
 		return
 	}
 	c, err := b.connect(r.Context())
 	if err != nil {
-		refuse(w, err)
+		writeError(w, err)
 		return
 	}
 	defer c.Close() //nolint:errcheck // as above
@@ -64,7 +64,7 @@ func (b *builder) prune(w http.ResponseWriter, r *http.Request) {
 	close(gone)
 	<-counted
 	if err != nil {
-		refuse(w, err)
+		writeError(w, err)
 		return
 	}
 	answer(w, report)

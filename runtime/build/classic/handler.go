@@ -53,7 +53,7 @@ type builder struct {
 func (b *builder) build(w http.ResponseWriter, r *http.Request) {
 	req, err := parse(r.URL.Query())
 	if err != nil {
-		refuse(w, err)
+		writeError(w, err)
 		return
 	}
 	if id, ok := uploadFor(req); ok {
@@ -126,7 +126,7 @@ func (b *builder) register(ctx context.Context, id string) (context.Context, fun
 func (b *builder) cancel(w http.ResponseWriter, r *http.Request) {
 	id := r.URL.Query().Get("id")
 	if id == "" {
-		refuse(w, badRequest("build ID not provided"))
+		writeError(w, badRequest("build ID not provided"))
 		return
 	}
 	b.mu.Lock()

@@ -16,8 +16,8 @@ type Limits struct {
 	Nodes  string // of memory
 }
 
-// leastMemory is Docker's.
-const leastMemory = 6 << 20
+// minMemory is Docker's.
+const minMemory = 6 << 20
 
 func (r *request) readLimits(q url.Values) error {
 	l := &r.limits
@@ -34,7 +34,7 @@ func (r *request) readLimits(q url.Values) error {
 	}
 	l.CPUs, l.Nodes = q.Get("cpusetcpus"), q.Get("cpusetmems")
 	switch {
-	case l.Memory != 0 && l.Memory < leastMemory:
+	case l.Memory != 0 && l.Memory < minMemory:
 		return badRequest("memory %d: the least is 6MB", l.Memory)
 	case l.Swap > 0 && l.Swap < l.Memory:
 		return badRequest("memswap %d is of memory and swap together: it cannot be less than memory, %d", l.Swap, l.Memory)

@@ -14,27 +14,27 @@ import (
 // output. A step that has the word keeps it until it is done; what others print
 // meanwhile waits.
 type progress struct {
-	steps  []step
-	stages stages
-	work   []*work // of each step
-	at     int     // the step that has the word; -1: none
-	byID   map[digest.Digest]int
+	steps   []step
+	stages  stages
+	work    []*stepState // of each step
+	current int          // the step that has the word; -1: none
+	byID    map[digest.Digest]int
 }
 
-// work is what is known of a step.
-type work struct {
-	parts   map[digest.Digest]*client.Vertex
-	last    digest.Digest
-	output  []byte // not yet told
-	told    bool   // its line "Step ..."
-	started bool
-	ended   bool // and what it had to say was told
+// stepState is what is known of a step.
+type stepState struct {
+	parts     map[digest.Digest]*client.Vertex
+	last      digest.Digest
+	output    []byte // not yet told
+	announced bool   // its line "Step ..."
+	started   bool
+	ended     bool // and what it had to say was told
 }
 
 func newProgress(steps []step, names stages) *progress {
-	p := &progress{steps: steps, stages: names, at: -1, byID: map[digest.Digest]int{}}
+	p := &progress{steps: steps, stages: names, current: -1, byID: map[digest.Digest]int{}}
 	for range steps {
-		p.work = append(p.work, &work{parts: map[digest.Digest]*client.Vertex{}})
+		p.work = append(p.work, &stepState{parts: map[digest.Digest]*client.Vertex{}})
 	}
 	return p
 }
@@ -50,7 +50,7 @@ func (p *progress) next(s *client.SolveStatus) string {
 		}
 	}
 	var out strings.Builder
-	for p.tell(&out) {
+	for p.writeCurrent(&out) {
 	}
 	return out.String()
 }
@@ -59,10 +59,10 @@ func (p *progress) next(s *client.SolveStatus) string {
 func (p *progress) pulls(s *client.SolveStatus) []message {
 	var out []message
 	for _, v := range s.Statuses {
-		if i, ok := p.byID[v.Vertex]; !ok || i != p.at || v.Total == 0 {
+		if i, ok := p.byID[v.Vertex]; !ok || i != p.current || v.Total == 0 {
 			continue
 		}
-		m := message{Status: "Downloading", ID: short(v.ID), Progress: &amount{Current: v.Current, Total: v.Total}}
+		m := message{Status: "Downloading", ID: short(v.ID), Progress: &progressDetail{Current: v.Current, Total: v.Total}}
 		if v.Completed != nil {
 			m = message{Status: "Pull complete", ID: short(v.ID)}
 		}
@@ -92,40 +92,40 @@ func (p *progress) vertex(v *client.Vertex) {
 }
 
 // find returns the step of a place. Without a Dockerfile to read, steps come as they are told.
-func (p *progress) find(where place) int {
+func (p *progress) find(where stepRef) int {
 	if len(p.stages) > 0 {
 		return find(p.steps, p.stages, where)
 	}
 	p.steps = append(p.steps, step{text: where.text, works: true, nth: where.nth, of: where.of})
-	p.work = append(p.work, &work{parts: map[digest.Digest]*client.Vertex{}})
+	p.work = append(p.work, &stepState{parts: map[digest.Digest]*client.Vertex{}})
 	return len(p.steps) - 1
 }
 
-// tell writes what the step with the word has to say, and reports whether another has it now.
-func (p *progress) tell(out *strings.Builder) bool {
-	if p.at < 0 {
+// writeCurrent writes what the step with the word has to say, and reports whether another has it now.
+func (p *progress) writeCurrent(out *strings.Builder) bool {
+	if p.current < 0 {
 		for i, w := range p.work {
 			if w.started && !w.ended {
-				p.at = i
+				p.current = i
 				break
 			}
 		}
-		if p.at < 0 {
+		if p.current < 0 {
 			return false
 		}
-		if !p.work[p.at].told {
-			p.headlines(out, p.at)
+		if !p.work[p.current].announced {
+			p.headlines(out, p.current)
 		}
 	}
-	w := p.work[p.at]
+	w := p.work[p.current]
 	done := w.done()
-	w.speak(out, done)
+	w.flush(out, done)
 	if !done {
 		return false
 	}
 	w.end(out)
 	w.ended = true
-	p.at = -1
+	p.current = -1
 	return true
 }
 
@@ -134,10 +134,10 @@ func (p *progress) tell(out *strings.Builder) bool {
 func (p *progress) headlines(out *strings.Builder, i int) {
 	seen, waits := map[int]bool{-1: true, p.steps[i].stage: true}, map[int]bool{} // stages
 	for j := range i {
-		s, told := &p.steps[j], p.work[j].told
-		seen[s.stage] = seen[s.stage] || told
+		s, announced := &p.steps[j], p.work[j].announced
+		seen[s.stage] = seen[s.stage] || announced
 		switch {
-		case told:
+		case announced:
 		case s.works || p.work[j].started:
 			waits[s.stage] = true
 		case seen[s.stage] && !waits[s.stage]:
@@ -148,7 +148,7 @@ func (p *progress) headlines(out *strings.Builder, i int) {
 }
 
 func (p *progress) headline(out *strings.Builder, i int) {
-	p.work[i].told = true
+	p.work[i].announced = true
 	nth, of := i+1, len(p.steps)
 	if s := &p.steps[i]; s.of > 0 {
 		nth, of = s.nth, s.of
@@ -166,22 +166,22 @@ func (p *progress) finish() string {
 			}
 		}
 	}
-	for p.tell(&out) {
+	for p.writeCurrent(&out) {
 	}
 	last := len(p.stages) - 1
 	seen := map[int]bool{last: true}
 	for i, w := range p.work {
-		seen[p.steps[i].stage] = seen[p.steps[i].stage] || w.told
+		seen[p.steps[i].stage] = seen[p.steps[i].stage] || w.announced
 	}
 	for i, w := range p.work {
-		if !w.told && !p.steps[i].works && seen[p.steps[i].stage] {
+		if !w.announced && !p.steps[i].works && seen[p.steps[i].stage] {
 			p.headline(&out, i)
 		}
 	}
 	return out.String()
 }
 
-func (w *work) done() bool {
+func (w *stepState) done() bool {
 	for _, v := range w.parts {
 		if v.Started != nil && v.Completed == nil {
 			return false
@@ -190,8 +190,8 @@ func (w *work) done() bool {
 	return true
 }
 
-// speak writes the output so far. A character that is not whole yet waits.
-func (w *work) speak(out *strings.Builder, all bool) {
+// flush writes the output so far. A character that is not whole yet waits.
+func (w *stepState) flush(out *strings.Builder, all bool) {
 	n := len(w.output)
 	if !all {
 		for back := 1; back <= utf8.UTFMax && back <= n; back++ {
@@ -209,7 +209,7 @@ func (w *work) speak(out *strings.Builder, all bool) {
 
 // end writes how a step that is done was done: its place in the build cache
 // stands where the old builder had the ID of an image.
-func (w *work) end(out *strings.Builder) {
+func (w *stepState) end(out *strings.Builder) {
 	cached := true
 	for _, v := range w.parts {
 		if v.Error != "" {

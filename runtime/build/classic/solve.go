@@ -24,7 +24,7 @@ func (b *builder) fromBody(ctx context.Context, c *client.Client, req *request, 
 	for _, image := range req.caches {
 		opt.CacheImports = append(opt.CacheImports, client.CacheOptionsEntry{Type: "registry", Attrs: map[string]string{"ref": image}})
 	}
-	told := newProgress(nil, nil)
+	output := newProgress(nil, nil)
 	if req.remote != "" {
 		req.attrs["context"] = req.remote
 	} else {
@@ -37,7 +37,7 @@ func (b *builder) fromBody(ctx context.Context, c *client.Client, req *request, 
 		if err != nil {
 			return err
 		}
-		told = newProgress(steps(dockerfile))
+		output = newProgress(steps(dockerfile))
 		// What has the same content may be changed into it: times are no measure, as many clients set them all to the same.
 		opt.SharedKey = "archive:" + files.key
 		opt.LocalMounts = map[string]fsutil.FS{"context": files, "dockerfile": files}
@@ -47,8 +47,8 @@ func (b *builder) fromBody(ctx context.Context, c *client.Client, req *request, 
 	go func() {
 		defer close(ended)
 		for s := range status {
-			out.text(told.next(s))
-			for _, m := range told.pulls(s) {
+			out.text(output.next(s))
+			for _, m := range output.pulls(s) {
 				out.progress(m)
 			}
 		}
@@ -58,7 +58,7 @@ func (b *builder) fromBody(ctx context.Context, c *client.Client, req *request, 
 	if err != nil {
 		return err
 	}
-	out.text(told.finish())
+	out.text(output.finish())
 	out.result(imageID(resp.ExporterResponse), req.tags)
 	return nil
 }
@@ -119,10 +119,10 @@ func forSession(ctx context.Context, c *client.Client, req *request, out *stream
 	if req.export.Type != "" {
 		solve.Exporters = []*control.Exporter{{Type: req.export.Type, Attrs: req.export.Attrs}}
 	}
-	told := make(chan error, 1)
-	go func() { told <- trace(ctx, c, ref, out) }()
+	traced := make(chan error, 1)
+	go func() { traced <- trace(ctx, c, ref, out) }()
 	resp, err := c.ControlClient().Solve(ctx, solve)
-	lost := <-told
+	lost := <-traced
 	if err == nil {
 		err = lost
 	}

@@ -50,23 +50,23 @@ func steps(dockerfile io.Reader) ([]step, stages) {
 	return out, names
 }
 
-// place is where BuildKit's progress says that a piece of work belongs.
-type place struct {
+// stepRef is where BuildKit's progress says that a piece of work belongs.
+type stepRef struct {
 	stage     string // "": the only one
 	nth, of   int
 	text      string
 	triggered bool // an ONBUILD of the base image
 }
 
-// placed matches "[linux/amd64 build 2/4] RUN make".
-var placed = regexp.MustCompile(`^\[(?:.*?([^ \]]+) )? *(\d+)/(\d+)\] (.*)$`)
+// stepRefPattern matches "[linux/amd64 build 2/4] RUN make".
+var stepRefPattern = regexp.MustCompile(`^\[(?:.*?([^ \]]+) )? *(\d+)/(\d+)\] (.*)$`)
 
-func placeOf(name string) (place, bool) {
-	m := placed.FindStringSubmatch(name)
+func placeOf(name string) (stepRef, bool) {
+	m := stepRefPattern.FindStringSubmatch(name)
 	if m == nil {
-		return place{}, false
+		return stepRef{}, false
 	}
-	p := place{stage: m[1], text: m[4]}
+	p := stepRef{stage: m[1], text: m[4]}
 	p.nth, _ = strconv.Atoi(m[2]) // digits
 	p.of, _ = strconv.Atoi(m[3])
 	p.text, p.triggered = strings.CutPrefix(p.text, "ONBUILD ")
@@ -74,7 +74,7 @@ func placeOf(name string) (place, bool) {
 }
 
 // find returns the index of the step that p tells of, or -1.
-func find(steps []step, names stages, p place) int {
+func find(steps []step, names stages, p stepRef) int {
 	stage := 0
 	for i, name := range names {
 		if name == p.stage {

@@ -9,17 +9,17 @@ import (
 
 // message is one line of the answer to POST /build.
 type message struct {
-	ID          string       `json:"id,omitempty"`
-	Stream      string       `json:"stream,omitempty"`
-	Status      string       `json:"status,omitempty"`
-	Progress    *amount      `json:"progressDetail,omitempty"`
-	Aux         any          `json:"aux,omitempty"`
-	ErrorDetail *errorDetail `json:"errorDetail,omitempty"`
-	Error       string       `json:"error,omitempty"` // the same, for clients older than errorDetail
+	ID          string          `json:"id,omitempty"`
+	Stream      string          `json:"stream,omitempty"`
+	Status      string          `json:"status,omitempty"`
+	Progress    *progressDetail `json:"progressDetail,omitempty"`
+	Aux         any             `json:"aux,omitempty"`
+	ErrorDetail *errorDetail    `json:"errorDetail,omitempty"`
+	Error       string          `json:"error,omitempty"` // the same, for clients older than errorDetail
 }
 
-// amount is how many bytes of a layer are here.
-type amount struct {
+// progressDetail is how many bytes of a layer are here.
+type progressDetail struct {
 	Current int64 `json:"current"`
 	Total   int64 `json:"total"`
 }
@@ -79,7 +79,7 @@ func (s *stream) fail(err error) {
 	begun, kept := s.begun, s.kept.String()
 	s.mu.Unlock()
 	if !begun && kept == "" && code == 0 {
-		refuse(s.w, err)
+		writeError(s.w, err)
 		return
 	}
 	s.quiet = false
@@ -87,8 +87,8 @@ func (s *stream) fail(err error) {
 	s.send(message{Error: text, ErrorDetail: &errorDetail{Code: code, Message: text}})
 }
 
-// refuse answers a request that did not begin.
-func refuse(w http.ResponseWriter, err error) {
+// writeError answers a request that did not begin.
+func writeError(w http.ResponseWriter, err error) {
 	text, _ := explain(err)
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(statusOf(err))

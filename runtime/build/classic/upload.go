@@ -43,7 +43,7 @@ func (u *uploads) forget(id string) {
 func (b *builder) upload(w http.ResponseWriter, r *http.Request, id string) {
 	files, err := spool(r.Body, b.dir)
 	if err != nil {
-		refuse(w, err)
+		writeError(w, err)
 		return
 	}
 	select {

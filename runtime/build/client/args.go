@@ -12,9 +12,9 @@ import (
 	"github.com/moby/buildkit/util/suggest"
 )
 
-// own are the args that builds have without an ARG: of proxies, of platforms, and
+// builtinArgs are the args that builds have without an ARG: of proxies, of platforms, and
 // for BuildKit itself.
-var own = regexp.MustCompile(`^((?i:\w+_PROXY)|(BUILD|TARGET)(PLATFORM|OS|ARCH|VARIANT)|BUILDKIT_\w+|SOURCE_DATE_EPOCH)$`)
+var builtinArgs = regexp.MustCompile(`^((?i:\w+_PROXY)|(BUILD|TARGET)(PLATFORM|OS|ARCH|VARIANT)|BUILDKIT_\w+|SOURCE_DATE_EPOCH)$`)
 
 // declared adds the names of a Dockerfile's ARGs; false: only the builder reads it.
 func (in *inputs) declared(names map[string]bool) bool {
@@ -49,16 +49,16 @@ func unused(jobs map[string]*job) (out []string) {
 			return nil
 		}
 	}
-	said := map[string]bool{}
+	warned := map[string]bool{}
 	for _, j := range jobs {
 		for name := range j.build.Args {
-			if !names[name] && !own.MatchString(name) {
-				said[name] = true
+			if !names[name] && !builtinArgs.MatchString(name) {
+				warned[name] = true
 			}
 		}
 	}
 	known := slices.Sorted(maps.Keys(names))
-	for _, name := range slices.Sorted(maps.Keys(said)) {
+	for _, name := range slices.Sorted(maps.Keys(warned)) {
 		text := fmt.Sprintf("build arg %s: no Dockerfile has an ARG for it", name)
 		if like, ok := suggest.Search(name, known, true); ok {
 			text += " (did you mean " + like + "?)"

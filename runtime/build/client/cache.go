@@ -43,9 +43,9 @@ func caches(entries []string) ([]bk.CacheOptionsEntry, error) {
 	return out, nil
 }
 
-// present leaves out local caches that are not there yet, as at a first build,
+// existingCaches leaves out local caches that are not there yet, as at a first build,
 // and names their directories.
-func present(from []bk.CacheOptionsEntry) (there []bk.CacheOptionsEntry, missing []string) {
+func existingCaches(from []bk.CacheOptionsEntry) (there []bk.CacheOptionsEntry, missing []string) {
 	for _, e := range from {
 		if dir := e.Attrs["src"]; e.Type == "local" && dir != "" {
 			if _, err := os.Stat(filepath.Join(dir, "index.json")); err != nil {

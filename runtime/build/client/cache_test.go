@@ -18,7 +18,7 @@ func TestCaches(t *testing.T) {
 	if a := got[2].Attrs; a["region"] != "eu" || a["access_key_id"] != "id" {
 		t.Errorf("s3 has %v", a)
 	}
-	there, missing := present(got)
+	there, missing := existingCaches(got)
 	if len(there) != 2 || len(missing) != 1 || missing[0] != none {
 		t.Errorf("%v are there, %v are not", there, missing)
 	}

@@ -22,7 +22,7 @@ func (s *solver) check(ctx context.Context, j *job) error {
 	opt.FrontendAttrs = maps.Clone(opt.FrontendAttrs)
 	opt.FrontendAttrs["requestid"] = lint.RequestLint
 	opt.FrontendAttrs["frontend.caps"] = "moby.buildkit.frontend.subrequests"
-	steps, told := s.screen.follow(s.prefix(j), j.inputs.dockerfile, j.secret.lines())
+	steps, drained := s.screen.follow(s.prefix(j), j.inputs.dockerfile, j.secret.lines())
 	_, err := s.builder.Build(ctx, opt, "", func(ctx context.Context, c gateway.Client) (*gateway.Result, error) {
 		res, err := s.result(ctx, c, j, c.BuildOpts().Opts)
 		if err != nil {
@@ -33,7 +33,7 @@ func (s *solver) check(ctx context.Context, j *job) error {
 		}
 		return gateway.NewResult(), nil
 	}, steps)
-	<-told
+	<-drained
 	if err != nil {
 		return s.explain(j, err)
 	}

@@ -44,7 +44,7 @@ func (s *sources) inputs(name string, b stack.Build) (*inputs, error) {
 		return nil, err
 	}
 	for _, n := range slices.Sorted(maps.Keys(b.Contexts)) {
-		if err := s.further(in, n, b.Contexts[n]); err != nil {
+		if err := s.additional(in, n, b.Contexts[n]); err != nil {
 			return nil, fmt.Errorf("additional context %s: %w", n, err)
 		}
 	}
@@ -56,7 +56,7 @@ func (s *sources) main(in *inputs, name string, b stack.Build) error {
 	at := b.Context
 	switch {
 	case at == "":
-		in.trees["context"] = tree{"nothing", memory{}}
+		in.trees["context"] = tree{"nothing", memFS{}}
 	case remote(at):
 		in.attrs["context"] = at
 	default:
@@ -79,8 +79,8 @@ func (s *sources) main(in *inputs, name string, b stack.Build) error {
 	return in.define(name, b)
 }
 
-// further is one of additional_contexts.
-func (s *sources) further(in *inputs, name, from string) error {
+// additional is one of additional_contexts.
+func (s *sources) additional(in *inputs, name, from string) error {
 	named, err := reference.ParseNormalizedNamed(name)
 	if err != nil {
 		return fmt.Errorf("a context is called like an image or a stage: %w", err)

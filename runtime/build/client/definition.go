@@ -43,7 +43,7 @@ func (in *inputs) define(name string, b stack.Build) error {
 		file = filepath.Base(in.dockerfile)
 	}
 	in.attrs["filename"] = file
-	ours := !foreign(text, b.Args)
+	ours := !customFrontend(text, b.Args)
 	if ours {
 		in.text = text
 	}
@@ -52,12 +52,12 @@ func (in *inputs) define(name string, b stack.Build) error {
 		if err != nil {
 			return err
 		}
-		state := written(file, text, ignored)
+		state := definitionState(file, text, ignored)
 		in.definition = &state
 		return nil
 	}
 	in.attrs["dockerfilekey"] = "dockerfile"
-	in.trees["dockerfile"] = tree{"dockerfile of " + name, memory{file: text}}
+	in.trees["dockerfile"] = tree{"dockerfile of " + name, memFS{file: text}}
 	return nil
 }
 
@@ -72,10 +72,10 @@ func readText(path string) ([]byte, error) {
 	return text, err
 }
 
-// written is a directory with a Dockerfile and what COPY leaves out. It goes
+// definitionState is a directory with a Dockerfile and what COPY leaves out. It goes
 // along with the order: to be asked for both files takes the builder longer than
 // all the rest of a build that is in the cache.
-func written(file string, text, ignored []byte) llb.State {
+func definitionState(file string, text, ignored []byte) llb.State {
 	return llb.Scratch().File(
 		llb.Mkfile("/"+file, 0o644, text).Mkfile("/"+file+".dockerignore", 0o644, ignored),
 		llb.WithCustomName("[internal] load build definition from "+file))
@@ -111,9 +111,9 @@ func checkPatterns(path string, text []byte) error {
 	return nil
 }
 
-// foreign tells whether a frontend of somebody else's reads the Dockerfile: not
+// customFrontend tells whether a frontend of somebody else's reads the Dockerfile: not
 // all of them take it from the order.
-func foreign(text []byte, args map[string]string) bool {
+func customFrontend(text []byte, args map[string]string) bool {
 	syntax, _, _, ok := parser.DetectSyntax(text)
 	if by, given := args["BUILDKIT_SYNTAX"]; given {
 		syntax, ok = by, true

@@ -19,10 +19,10 @@ import (
 
 // explain says which line of which Dockerfile failed, and why.
 func (s *solver) explain(j *job, err error) error {
-	place := j.inputs.place(err)
+	place := j.inputs.location(err)
 	text := reason(err, j.inputs.dir, j.build.Pull)
 	if m := noMetadata.FindStringSubmatch(err.Error()); m != nil {
-		if by := s.maker(j, m[1]); by != "" {
+		if by := s.producerOf(j, m[1]); by != "" {
 			text = fmt.Sprintf("service %s builds this image: `additional_contexts: {%q: \"service:%s\"}` below build makes it first", by, familiar(m[1]), by)
 		}
 	}
@@ -36,9 +36,9 @@ func (s *solver) explain(j *job, err error) error {
 	return fmt.Errorf("service %s: %s", j.name, text)
 }
 
-// maker is the other service of the order that builds an image, by the image's
+// producerOf is the other service of the order that builds an image, by the image's
 // name or its own; "": none does.
-func (s *solver) maker(j *job, image string) string {
+func (s *solver) producerOf(j *job, image string) string {
 	for _, name := range slices.Sorted(maps.Keys(s.jobs)) {
 		for _, tag := range append([]string{name}, s.jobs[name].build.Tags...) {
 			if ref, err := reference.ParseNormalizedNamed(tag); err == nil && name != j.name && reference.TagNameOnly(ref).String() == image {
@@ -87,8 +87,8 @@ func vertexOf(err error) digest.Digest {
 
 var parseError = regexp.MustCompile(`dockerfile parse error on line (\d+): `)
 
-// place is the Dockerfile and the line, such as "web/Dockerfile:3: RUN make".
-func (in *inputs) place(err error) string {
+// location is the Dockerfile and the line, such as "web/Dockerfile:3: RUN make".
+func (in *inputs) location(err error) string {
 	file := relative(in.dockerfile)
 	if found := errdefs.Sources(err); len(found) > 0 && len(found[0].Ranges) > 0 && found[0].Info != nil {
 		first := int(found[0].Ranges[0].Start.Line)
@@ -126,7 +126,7 @@ func instruction(lines []string) string {
 var wrappings = regexp.MustCompile(`^((failed to solve|failed to run Build function|failed to load LLB|failed to compute cache key|failed to read dockerfile|failed to load cache key|Unknown|process ".*" did not complete successfully):|rpc error: code = \w+ desc =) `)
 
 var (
-	gitSaid       = regexp.MustCompile(`(?s)git stderr:\s*(.*?)\s*: exit status \d+`)
+	gitStderr     = regexp.MustCompile(`(?s)git stderr:\s*(.*?)\s*: exit status \d+`)
 	missingSecret = regexp.MustCompile(`^secret \S+: not found$`)
 	notInContext  = regexp.MustCompile(`failed to calculate checksum of ref \S+: "(.*)": not found`)
 	noMetadata    = regexp.MustCompile(`failed to resolve source metadata for (\S+): (.*)`)
@@ -152,7 +152,7 @@ func reason(err error, context string, pull bool) string {
 		}
 		text = short
 	}
-	text = gitSaid.ReplaceAllString(parseError.ReplaceAllString(text, ""), "$1")
+	text = gitStderr.ReplaceAllString(parseError.ReplaceAllString(text, ""), "$1")
 	if m := notInContext.FindStringSubmatch(text); m != nil {
 		return absent(context, strings.TrimPrefix(m[1], "/"))
 	}
@@ -206,7 +206,7 @@ func absent(context, path string) string {
 		return fmt.Sprintf("%s is not in the context", path)
 	}
 	full := filepath.Join(context, path)
-	if to, out := leaves(context, path); out {
+	if to, out := escapesContext(context, path); out {
 		return fmt.Sprintf("%s is a link that leaves the context %s, to %s: copy what it leads to into the context, or name its directory in additional_contexts", path, context, to)
 	}
 	if _, err := os.Lstat(full); err == nil {
@@ -232,8 +232,8 @@ func misspelt(context, path string) string {
 	return ""
 }
 
-// leaves tells whether a link on the way to path leads out of the context.
-func leaves(context, path string) (to string, out bool) {
+// escapesContext tells whether a link on the way to path leads out of the context.
+func escapesContext(context, path string) (to string, out bool) {
 	root, err := filepath.EvalSymlinks(context)
 	if err != nil {
 		return "", false

@@ -44,15 +44,15 @@ func (s *solver) result(ctx context.Context, c gateway.Client, j *job, attrs map
 		if err != nil {
 			return nil, err
 		}
-		if err := give(ctx, res, name, attrs, given); err != nil {
+		if err := setNamedContext(ctx, res, name, attrs, given); err != nil {
 			return nil, fmt.Errorf("context %s: %w", name, err)
 		}
 	}
 	return c.Solve(ctx, gateway.SolveRequest{Frontend: frontend, FrontendOpt: attrs, FrontendInputs: given})
 }
 
-// give makes the result of a build the context called name, for each platform.
-func give(ctx context.Context, res *gateway.Result, name string, attrs map[string]string, given map[string]*pb.Definition) error {
+// setNamedContext makes the result of a build the context called name, for each platform.
+func setNamedContext(ctx context.Context, res *gateway.Result, name string, attrs map[string]string, given map[string]*pb.Definition) error {
 	for id, ref := range res.Refs {
 		if err := giveOne(ctx, ref, name+"::"+id, res.Metadata[exptypes.ExporterImageConfigKey+"/"+id], attrs, given); err != nil {
 			return err

@@ -13,11 +13,11 @@ import (
 	"github.com/tonistiigi/fsutil/types"
 )
 
-// memory is a directory of files that are on no disk, by name.
-type memory map[string][]byte
+// memFS is a directory of files that are on no disk, by name.
+type memFS map[string][]byte
 
 // Walk visits the files in order, or only the one that is named.
-func (m memory) Walk(_ context.Context, only string, visit fs.WalkDirFunc) error {
+func (m memFS) Walk(_ context.Context, only string, visit fs.WalkDirFunc) error {
 	only = filepath.Clean("/" + only)[1:]
 	for _, name := range slices.Sorted(maps.Keys(m)) {
 		if only != "" && only != name {
@@ -32,7 +32,7 @@ func (m memory) Walk(_ context.Context, only string, visit fs.WalkDirFunc) error
 }
 
 // Open reads one.
-func (m memory) Open(name string) (io.ReadCloser, error) {
+func (m memFS) Open(name string) (io.ReadCloser, error) {
 	data, ok := m[name]
 	if !ok {
 		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}

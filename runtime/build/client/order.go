@@ -24,8 +24,8 @@ func needs(b stack.Build) []string {
 	return slices.Compact(out)
 }
 
-// sequence lists the builds so that each comes after those that it needs.
-func sequence(builds map[string]stack.Build) ([]string, error) {
+// sortBuilds lists the builds so that each comes after those that it needs.
+func sortBuilds(builds map[string]stack.Build) ([]string, error) {
 	var out, way []string
 	done := map[string]bool{}
 	var visit func(name string) error

@@ -28,7 +28,7 @@ func TestSequence(t *testing.T) {
 		{"itself", map[string]stack.Build{"a": on("a")}, "circle: a on a"},
 		{"one that is not built", map[string]stack.Build{"a": on("db")}, "service a builds on service db, which has no build"},
 	} {
-		got, err := sequence(c.builds)
+		got, err := sortBuilds(c.builds)
 		if err != nil && strings.Contains(err.Error(), c.want) {
 			continue
 		}

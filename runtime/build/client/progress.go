@@ -88,7 +88,7 @@ func (s *screen) close(out io.Writer) {
 
 // follow returns a channel for the steps of one build, which closes it; told is
 // closed when they have all been seen to.
-func (s *screen) follow(prefix, file string, hidden [][]byte) (steps chan *bk.SolveStatus, told <-chan struct{}) {
+func (s *screen) follow(prefix, file string, hidden [][]byte) (steps chan *bk.SolveStatus, drained <-chan struct{}) {
 	in, end := make(chan *bk.SolveStatus), make(chan struct{})
 	f := &feed{screen: s, prefix: prefix, file: relative(file), hidden: hidden}
 	s.feeds.Go(func() {
@@ -132,8 +132,8 @@ func (f *feed) own(st *bk.SolveStatus) *bk.SolveStatus {
 			l.Data = f.hide(l.Data)
 			out.Logs = append(out.Logs, l)
 			if s.tails != nil {
-				said := append(s.tails[l.Vertex], l.Data...)
-				s.tails[l.Vertex] = said[max(0, len(said)-maxTail):]
+				warned := append(s.tails[l.Vertex], l.Data...)
+				s.tails[l.Vertex] = warned[max(0, len(warned)-maxTail):]
 			}
 		}
 	}

@@ -57,7 +57,7 @@ type job struct {
 // Solve makes all images of an order at the same time, but those first that
 // others begin with. The first build that fails ends the others.
 func Solve(ctx context.Context, order api.BuildOrder, out *os.File) (map[string]api.BuiltImage, error) {
-	names, err := sequence(order.Builds)
+	names, err := sortBuilds(order.Builds)
 	if err != nil {
 		return nil, err
 	}
@@ -162,7 +162,7 @@ func (s *solver) prepare(ctx context.Context, name string, b stack.Build) (*job,
 	if j.opt.CacheImports, err = caches(b.CacheFrom); err != nil {
 		return nil, err
 	}
-	j.opt.CacheImports, j.noCache = present(j.opt.CacheImports)
+	j.opt.CacheImports, j.noCache = existingCaches(j.opt.CacheImports)
 	if j.opt.CacheExports, err = caches(b.CacheTo); err != nil {
 		return nil, err
 	}
@@ -217,7 +217,7 @@ func (s *solver) gateway(ctx context.Context, hosts []string) (string, error) {
 
 // run builds them all.
 func (s *solver) run(ctx context.Context) (map[string]api.BuiltImage, error) {
-	common, end, err := share(ctx, spread(s.jobs), s.dialSession)
+	common, end, err := share(ctx, assignSessions(s.jobs), s.dialSession)
 	if err != nil {
 		return nil, err
 	}
@@ -272,7 +272,7 @@ func (s *solver) prefix(j *job) string {
 
 // solve makes one image.
 func (s *solver) solve(ctx context.Context, j *job) error {
-	steps, told := s.screen.follow(s.prefix(j), j.inputs.dockerfile, j.secret.lines())
+	steps, drained := s.screen.follow(s.prefix(j), j.inputs.dockerfile, j.secret.lines())
 	var resp *bk.SolveResponse
 	var err error
 	if len(j.inputs.linked) == 0 {
@@ -280,7 +280,7 @@ func (s *solver) solve(ctx context.Context, j *job) error {
 	} else {
 		resp, err = s.builder.Build(ctx, j.opt, "", s.linked(j), steps)
 	}
-	<-told
+	<-drained
 	if err != nil {
 		return s.explain(j, err)
 	}

@@ -30,12 +30,12 @@ func key(id string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// spread decides which build offers which directory. Mostly that is its own
+// assignSessions decides which build offers which directory. Mostly that is its own
 // session, which ends with it. A directory that several builds use has a session
 // for itself: it is then one source to BuildKit, is sent once, and what is made
 // of it is made once. So has one of a service that others build on: its steps
 // are among theirs.
-func spread(jobs map[string]*job) map[string]tree {
+func assignSessions(jobs map[string]*job) map[string]tree {
 	uses, bases := map[string]int{}, map[string]bool{}
 	for _, j := range jobs {
 		own := map[string]bool{}

@@ -15,25 +15,25 @@ import (
 // suggestion is what BuildKit appends to the error of an unknown instruction.
 var suggestion = regexp.MustCompile(`\(did you mean \w+\?\)`)
 
-// meant mends the suggestion in the error of an unknown instruction: of several
+// fixSuggestion mends the suggestion in the error of an unknown instruction: of several
 // that are equally near, BuildKit names any, such as ENV for RNU.
-func meant(err error) error {
+func fixSuggestion(err error) error {
 	var unknown *instructions.UnknownInstructionError
 	if !errors.As(err, &unknown) {
 		return err
 	}
 	text := suggestion.ReplaceAllLiteralString(err.Error(), "(did you mean "+nearest(unknown.Instruction)+"?)")
-	return &said{error: err, text: text}
+	return &rewordedError{error: err, text: text}
 }
 
-// said is an error in other words; what it tells programs stays.
-type said struct {
+// rewordedError is an error in other words; what it tells programs stays.
+type rewordedError struct {
 	error
 	text string
 }
 
-func (s *said) Error() string { return s.text }
-func (s *said) Unwrap() error { return s.error }
+func (s *rewordedError) Error() string { return s.text }
+func (s *rewordedError) Unwrap() error { return s.error }
 
 // nearest is the instruction that takes the fewest changes; letters that are only
 // in another order count less than others.

@@ -18,10 +18,10 @@ import (
 // third of the time.
 const gzipLevel = 3
 
-// quick is BuildKit's gzip with a faster library. What reads it sees no difference.
-type quick struct{ compression.Type }
+// fastGzip is BuildKit's gzip with a faster library. What reads it sees no difference.
+type fastGzip struct{ compression.Type }
 
-func (quick) Compress(context.Context, compression.Config) (compression.Compressor, compression.Finalizer) {
+func (fastGzip) Compress(context.Context, compression.Config) (compression.Compressor, compression.Finalizer) {
 	return func(w io.Writer, _ string) (io.WriteCloser, error) { return gzip.NewWriterLevel(w, gzipLevel) }, nil
 }
 
@@ -36,12 +36,12 @@ func (w worker) compress(ctx context.Context, refs []cache.ImmutableRef, c compr
 		return err
 	}
 	defer done(context.WithoutCancel(ctx)) //nolint:errcheck // a temporary lease ends with the builder at the latest
-	said := progress.OneOff(ctx, "compressing layers")
+	finish := progress.OneOff(ctx, "compressing layers")
 	for _, r := range refs {
-		cfg := config.RefConfig{Compression: compression.New(quick{compression.Gzip})}
+		cfg := config.RefConfig{Compression: compression.New(fastGzip{compression.Gzip})}
 		if _, err := r.GetRemotes(ctx, true, cfg, false, session.NewGroup(sessionID)); err != nil {
-			return said(err)
+			return finish(err)
 		}
 	}
-	return said(nil)
+	return finish(nil)
 }

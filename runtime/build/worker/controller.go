@@ -67,7 +67,7 @@ func newWorker(ctx context.Context, s build.Settings, st *stores, hosts docker.R
 	if err != nil {
 		return nil, err
 	}
-	if err := forgetLost(ctx, md, st.leases); err != nil {
+	if err := removeOrphans(ctx, md, st.leases); err != nil {
 		return nil, errors.Join(err, md.Close())
 	}
 	id, err := base.ID(s.DataDir)
@@ -87,7 +87,7 @@ func newWorker(ctx context.Context, s build.Settings, st *stores, hosts docker.R
 			"org.mobyproject.buildkit.worker.moby.host-gateway-ip": s.HostGateway,
 		},
 		Platforms:        []ocispec.Platform{platforms.Normalize(platforms.DefaultSpec())},
-		GCPolicy:         policy(s.Room),
+		GCPolicy:         gcPolicy(s.CacheLimit),
 		BuildkitVersion:  client.BuildkitVersion{Package: version.Package, Version: version.Version, Revision: version.Revision},
 		NetworkProviders: nets,
 		Executor:         exec,
@@ -99,7 +99,7 @@ func newWorker(ctx context.Context, s build.Settings, st *stores, hosts docker.R
 		RegistryHosts:    hosts,
 		LeaseManager:     leaseutil.WithNamespace(st.leases, namespace),
 		GarbageCollect:   st.collect,
-		ParallelismSem:   semaphore.NewWeighted(int64(max(1, s.AtOnce))),
+		ParallelismSem:   semaphore.NewWeighted(int64(max(1, s.Parallelism))),
 		MountPoolRoot:    filepath.Join(s.RunDir, "mounts"),
 		ResourceMonitor:  monitor,
 	})
@@ -112,13 +112,13 @@ func newWorker(ctx context.Context, s build.Settings, st *stores, hosts docker.R
 	return &worker{w, st}, nil
 }
 
-// policy keeps the cache within room: what can be made again cheaply goes first,
+// gcPolicy keeps the cache within room: what can be made again cheaply goes first,
 // then what was used longest ago.
-func policy(room int64) []client.PruneInfo {
+func gcPolicy(limit int64) []client.PruneInfo {
 	return []client.PruneInfo{
-		{Filter: []string{"type==source.local,type==exec.cachemount,type==source.git.checkout"}, KeepDuration: 48 * time.Hour, MaxUsedSpace: room / 2},
-		{MaxUsedSpace: room},
-		{All: true, MaxUsedSpace: room},
+		{Filter: []string{"type==source.local,type==exec.cachemount,type==source.git.checkout"}, KeepDuration: 48 * time.Hour, MaxUsedSpace: limit / 2},
+		{MaxUsedSpace: limit},
+		{All: true, MaxUsedSpace: limit},
 	}
 }
 
@@ -140,12 +140,12 @@ func newService(ctx context.Context, s build.Settings) (*service, error) {
 	if err != nil {
 		return nil, err
 	}
-	fresh, err := renew(s.DataDir)
+	fresh, err := resetIfCorrupt(s.DataDir)
 	if err != nil {
 		return nil, fmt.Errorf("begin the cache anew: %w", err)
 	}
 	if fresh {
-		if err := endLeases(ctx, st.leases); err != nil {
+		if err := deleteLeases(ctx, st.leases); err != nil {
 			return nil, fmt.Errorf("begin the cache anew: %w", err)
 		}
 	}

@@ -28,13 +28,13 @@ const (
 	historyFile = "history.db"
 )
 
-// renew begins the cache anew when a part of it is lost or damaged, as a failing
+// resetIfCorrupt begins the cache anew when a part of it is lost or damaged, as a failing
 // disk or a hand may leave it: every build would fail. It tells whether there is
 // none now.
-func renew(dir string) (fresh bool, err error) {
+func resetIfCorrupt(dir string) (fresh bool, err error) {
 	missing := 0
 	for _, name := range []string{recordsFile, linksFile, historyFile} {
-		err := sound(filepath.Join(dir, name))
+		err := verifyDB(filepath.Join(dir, name))
 		if errors.Is(err, fs.ErrNotExist) {
 			missing++
 			continue
@@ -60,9 +60,9 @@ func clearCache(dir string) error {
 	return err
 }
 
-// sound reads a whole database. What is damaged in it shows as an error, a panic,
+// verifyDB reads a whole database. What is damaged in it shows as an error, a panic,
 // or a read outside the file.
-func sound(path string) (err error) {
+func verifyDB(path string) (err error) {
 	if _, err := os.Stat(path); err != nil {
 		return err
 	}
@@ -98,8 +98,8 @@ func readAll(b *bolt.Bucket) error {
 	})
 }
 
-// endLeases lets go of all that the image store keeps for a cache that is no more.
-func endLeases(ctx context.Context, m leases.Manager) error {
+// deleteLeases lets go of all that the image store keeps for a cache that is no more.
+func deleteLeases(ctx context.Context, m leases.Manager) error {
 	var errs []error
 	for _, ns := range []string{namespace, namespace + "_history"} { // BuildKit's name for the other one
 		ctx := namespaces.WithNamespace(ctx, ns)

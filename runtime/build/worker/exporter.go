@@ -49,16 +49,16 @@ func (w worker) Exporter(name string, sm *session.Manager) (exporter.Exporter, e
 	if err != nil {
 		return nil, err
 	}
-	return intoStore{image, w}, nil
+	return storeExporter{image, w}, nil
 }
 
-// intoStore gives images that are built to the daemon's store.
-type intoStore struct {
+// storeExporter gives images that are built to the daemon's store.
+type storeExporter struct {
 	exporter.Exporter
 	worker worker
 }
 
-func (e intoStore) Resolve(ctx context.Context, id int, attrs map[string]string) (exporter.ExporterInstance, error) {
+func (e storeExporter) Resolve(ctx context.Context, id int, attrs map[string]string) (exporter.ExporterInstance, error) {
 	attrs = maps.Clone(attrs)
 	if attrs == nil {
 		attrs = map[string]string{}
@@ -115,7 +115,7 @@ func (e *export) Export(ctx context.Context, src *exporter.Source, info exporter
 	}
 	layers, lctx := errgroup.WithContext(ctx)
 	layers.Go(func() error { return e.layers(lctx, refsOf(src), info.SessionID) })
-	said, finalize, desc, err := e.ExporterInstance.Export(ctx, src, info)
+	finish, finalize, desc, err := e.ExporterInstance.Export(ctx, src, info)
 	if err = errors.Join(err, layers.Wait()); err == nil {
 		err = e.name(ctx, desc.Descriptor())
 	}
@@ -125,7 +125,7 @@ func (e *export) Export(ctx context.Context, src *exporter.Source, info exporter
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	return said, finalize, desc, nil
+	return finish, finalize, desc, nil
 }
 
 // layers sees to it that the store has the layers of an image, and knows what
@@ -204,7 +204,7 @@ func (s *stores) label(ctx context.Context, ref cache.ImmutableRef, layers []oci
 		if err != nil {
 			return fmt.Errorf("layer %s: %w", id, err)
 		}
-		if below = common(name); below != id && info.Labels[snapshots.LabelSnapshotRef] != id {
+		if below = sharedName(name); below != id && info.Labels[snapshots.LabelSnapshotRef] != id {
 			info.Labels = map[string]string{snapshots.LabelSnapshotRef: id}
 			made = append(made, info)
 		}

@@ -43,25 +43,25 @@ func afterFailure(s build.Settings, w *worker) grpc.UnaryServerInterceptor {
 			}
 		})
 		if full {
-			err = diskFull{err, filepath.Dir(s.DataDir)}
+			err = diskFullError{err, filepath.Dir(s.DataDir)}
 		}
 		return resp, err
 	}
 }
 
-// diskFull says in a word what layers of wrappings say of a full disk.
-type diskFull struct {
+// diskFullError says in a word what layers of wrappings say of a full disk.
+type diskFullError struct {
 	error
 	dir string
 }
 
-func (e diskFull) Error() string {
+func (e diskFullError) Error() string {
 	return fmt.Sprintf("no space left in %s; free some with `dhow system prune`", e.dir)
 }
 
-func (e diskFull) Unwrap() error { return e.error }
+func (e diskFullError) Unwrap() error { return e.error }
 
 // GRPCStatus keeps what it wraps from being told instead.
-func (e diskFull) GRPCStatus() *status.Status {
+func (e diskFullError) GRPCStatus() *status.Status {
 	return status.New(codes.ResourceExhausted, e.Error())
 }

@@ -14,11 +14,11 @@ import (
 	"github.com/dhow-project/dhow/runtime/image/lend"
 )
 
-// common is the name of an unpacked layer for the daemon too: its chain ID.
+// sharedName is the name of an unpacked layer for the daemon too: its chain ID.
 // BuildKit has names of its own for layers, because old daemons may have stored
 // some that nobody had checked. Here both check each layer against its digest
 // before they commit it, so that one copy serves both.
-func common(name string) string {
+func sharedName(name string) string {
 	if chain, ok := snapshot.ParseLayerSnapshotID(name); ok {
 		return chain.String()
 	}
@@ -29,36 +29,36 @@ func common(name string) string {
 type layers struct{ snapshots.Snapshotter }
 
 func (l layers) Stat(ctx context.Context, key string) (snapshots.Info, error) {
-	return l.Snapshotter.Stat(ctx, common(key))
+	return l.Snapshotter.Stat(ctx, sharedName(key))
 }
 
 func (l layers) Update(ctx context.Context, info snapshots.Info, paths ...string) (snapshots.Info, error) {
-	info.Name = common(info.Name)
+	info.Name = sharedName(info.Name)
 	return l.Snapshotter.Update(ctx, info, paths...)
 }
 
 func (l layers) Usage(ctx context.Context, key string) (snapshots.Usage, error) {
-	return l.Snapshotter.Usage(ctx, common(key))
+	return l.Snapshotter.Usage(ctx, sharedName(key))
 }
 
 func (l layers) Mounts(ctx context.Context, key string) ([]mount.Mount, error) {
-	return l.Snapshotter.Mounts(ctx, common(key))
+	return l.Snapshotter.Mounts(ctx, sharedName(key))
 }
 
 func (l layers) Prepare(ctx context.Context, key, parent string, opts ...snapshots.Opt) ([]mount.Mount, error) {
-	return l.Snapshotter.Prepare(ctx, common(key), common(parent), opts...)
+	return l.Snapshotter.Prepare(ctx, sharedName(key), sharedName(parent), opts...)
 }
 
 func (l layers) View(ctx context.Context, key, parent string, opts ...snapshots.Opt) ([]mount.Mount, error) {
-	return l.Snapshotter.View(ctx, common(key), common(parent), opts...)
+	return l.Snapshotter.View(ctx, sharedName(key), sharedName(parent), opts...)
 }
 
 func (l layers) Commit(ctx context.Context, name, key string, opts ...snapshots.Opt) error {
-	return l.Snapshotter.Commit(ctx, common(name), common(key), opts...)
+	return l.Snapshotter.Commit(ctx, sharedName(name), sharedName(key), opts...)
 }
 
 func (l layers) Remove(ctx context.Context, key string) error {
-	return l.Snapshotter.Remove(ctx, common(key))
+	return l.Snapshotter.Remove(ctx, sharedName(key))
 }
 
 // layerLeases hold layers by their common names.
@@ -85,7 +85,7 @@ func (l layerLeases) Delete(ctx context.Context, lease leases.Lease, opts ...lea
 
 func commonResource(r leases.Resource) leases.Resource {
 	if r.Type == "snapshots/"+lend.Snapshotter {
-		r.ID = common(r.ID)
+		r.ID = sharedName(r.ID)
 	}
 	return r
 }

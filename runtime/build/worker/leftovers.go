@@ -13,10 +13,10 @@ import (
 	"github.com/dhow-project/dhow/runtime/image/lend"
 )
 
-// forgetLost removes the records of what the image store does not keep any more:
+// removeOrphans removes the records of what the image store does not keep any more:
 // it may have been lost or begun anew. BuildKit would take it to be there. And it
 // ends the leases whose records are gone: a killed process may not have come to that.
-func forgetLost(ctx context.Context, records *metadata.Store, m leases.Manager) error {
+func removeOrphans(ctx context.Context, records *metadata.Store, m leases.Manager) error {
 	kept := map[string]bool{}
 	list, err := m.List(namespaces.WithNamespace(ctx, namespace), `labels."`+lend.Label+`"`)
 	if err != nil {

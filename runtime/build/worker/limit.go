@@ -13,16 +13,16 @@ import (
 	"github.com/dhow-project/dhow/runtime/build/classic"
 )
 
-// limited returns a cgroup below parent that has these limits. Builds with the
+// ensureCgroup returns a cgroup below parent that has these limits. Builds with the
 // same ones share it: its name is a part of what the cache knows of a step. It
 // goes when the program ends.
-func limited(root, parent string, l classic.Limits) (string, error) {
+func ensureCgroup(root, parent string, l classic.Limits) (string, error) {
 	h := fnv.New32a()
 	fmt.Fprint(h, l)
 	group := filepath.Join("/", parent, fmt.Sprintf("limit-%08x", h.Sum32()))
-	set := setOne
+	set := setCgroupV1
 	if _, err := os.Stat(filepath.Join(root, "cgroup.controllers")); err == nil {
-		set = setUnified
+		set = setCgroupV2
 	}
 	if err := set(root, group, l); err != nil {
 		return "", fmt.Errorf("limits of the build: %w", err)
@@ -30,8 +30,8 @@ func limited(root, parent string, l classic.Limits) (string, error) {
 	return group, nil
 }
 
-// value is what one file of a cgroup shall have; "" leaves it.
-type value struct{ file, text string }
+// cgroupValue is what one file of a cgroup shall have; "" leaves it.
+type cgroupValue struct{ file, text string }
 
 func number(n int64) string {
 	if n == 0 {
@@ -40,9 +40,9 @@ func number(n int64) string {
 	return strconv.FormatInt(n, 10)
 }
 
-// setOne is for cgroup v1, with a hierarchy for each controller.
-func setOne(root, group string, l classic.Limits) error {
-	for controller, values := range map[string][]value{
+// setCgroupV1 is for cgroup v1, with a hierarchy for each controller.
+func setCgroupV1(root, group string, l classic.Limits) error {
+	for controller, values := range map[string][]cgroupValue{
 		"memory": {{"memory.limit_in_bytes", number(l.Memory)}, {"memory.memsw.limit_in_bytes", number(l.Swap)}},
 		"cpu":    {{"cpu.shares", number(l.Shares)}, {"cpu.cfs_period_us", number(l.Period)}, {"cpu.cfs_quota_us", number(l.Quota)}},
 	} {
@@ -57,14 +57,14 @@ func setOne(root, group string, l classic.Limits) error {
 	above := filepath.Join(root, "cpuset")
 	for part := range strings.SplitSeq(strings.Trim(group, "/"), "/") {
 		dir := filepath.Join(above, part)
-		var values []value
+		var values []cgroupValue
 		for _, file := range []string{"cpuset.cpus", "cpuset.mems"} {
 			text, err := os.ReadFile(filepath.Join(above, file))
 			if err != nil {
 				return err
 			}
 			if own, err := os.ReadFile(filepath.Join(dir, file)); err != nil || strings.TrimSpace(string(own)) == "" {
-				values = append(values, value{file, strings.TrimSpace(string(text))})
+				values = append(values, cgroupValue{file, strings.TrimSpace(string(text))})
 			}
 		}
 		if err := write(dir, values); err != nil {
@@ -72,11 +72,11 @@ func setOne(root, group string, l classic.Limits) error {
 		}
 		above = dir
 	}
-	return write(above, []value{{"cpuset.cpus", l.CPUs}, {"cpuset.mems", l.Nodes}})
+	return write(above, []cgroupValue{{"cpuset.cpus", l.CPUs}, {"cpuset.mems", l.Nodes}})
 }
 
-// setUnified is for cgroup v2. What a group may limit, those above it have to hand down.
-func setUnified(root, group string, l classic.Limits) error {
+// setCgroupV2 is for cgroup v2. What a group may limit, those above it have to hand down.
+func setCgroupV2(root, group string, l classic.Limits) error {
 	above := root
 	for part := range strings.SplitSeq(strings.Trim(group, "/"), "/") {
 		for _, controller := range []string{"+memory", "+cpu", "+cpuset"} {
@@ -87,27 +87,27 @@ func setUnified(root, group string, l classic.Limits) error {
 			return err
 		}
 	}
-	values := []value{{"memory.max", number(l.Memory)}, {"cpuset.cpus", l.CPUs}, {"cpuset.mems", l.Nodes}}
+	values := []cgroupValue{{"memory.max", number(l.Memory)}, {"cpuset.cpus", l.CPUs}, {"cpuset.mems", l.Nodes}}
 	switch {
 	case l.Swap < 0:
-		values = append(values, value{"memory.swap.max", "max"})
+		values = append(values, cgroupValue{"memory.swap.max", "max"})
 	case l.Swap > 0:
-		values = append(values, value{"memory.swap.max", strconv.FormatInt(l.Swap-l.Memory, 10)})
+		values = append(values, cgroupValue{"memory.swap.max", strconv.FormatInt(l.Swap-l.Memory, 10)})
 	}
 	if l.Shares > 0 { // 2 to 262144 become 1 to 10000, as the OCI runtimes have it
-		values = append(values, value{"cpu.weight", strconv.FormatInt(1+(min(max(l.Shares, 2), 262144)-2)*9999/262142, 10)})
+		values = append(values, cgroupValue{"cpu.weight", strconv.FormatInt(1+(min(max(l.Shares, 2), 262144)-2)*9999/262142, 10)})
 	}
 	if l.Quota > 0 {
 		period := l.Period
 		if period == 0 {
 			period = 100000
 		}
-		values = append(values, value{"cpu.max", fmt.Sprint(l.Quota, period)})
+		values = append(values, cgroupValue{"cpu.max", fmt.Sprint(l.Quota, period)})
 	}
 	return write(above, values)
 }
 
-func write(dir string, values []value) error {
+func write(dir string, values []cgroupValue) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}

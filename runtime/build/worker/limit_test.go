@@ -15,7 +15,7 @@ func TestLimitsOfCgroup2(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(root, "cgroup.controllers"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	group, err := limited(root, "/x-build", classic.Limits{Memory: 100, Swap: 150, Shares: 1024, Quota: 5000, CPUs: "0-1"})
+	group, err := ensureCgroup(root, "/x-build", classic.Limits{Memory: 100, Swap: 150, Shares: 1024, Quota: 5000, CPUs: "0-1"})
 	if err != nil || !strings.HasPrefix(group, "/x-build/limit-") {
 		t.Fatalf("%q, %v", group, err)
 	}
@@ -24,7 +24,7 @@ func TestLimitsOfCgroup2(t *testing.T) {
 			t.Errorf("%s: %q, %v, want %q", file, got, err, want)
 		}
 	}
-	if other, err := limited(root, "/x-build", classic.Limits{Memory: 200}); err != nil || other == group {
+	if other, err := ensureCgroup(root, "/x-build", classic.Limits{Memory: 200}); err != nil || other == group {
 		t.Errorf("other limits share %s, %v", other, err)
 	}
 }

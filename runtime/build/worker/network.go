@@ -38,9 +38,9 @@ func networks(s build.Settings) map[pb.NetMode]network.Provider {
 	}
 }
 
-// spareTime is how long the network of a step that has ended waits for the next
+// sandboxIdleTime is how long the network of a step that has ended waits for the next
 // one: to make one takes as long as many a step.
-const spareTime = 2 * time.Second
+const sandboxIdleTime = 2 * time.Second
 
 // provider asks the daemon for a sandbox in the default network. The daemon
 // takes them all back when this program ends.
@@ -63,7 +63,7 @@ func (p *provider) New(ctx context.Context, _ string, _ network.NamespaceOptions
 	if err := p.ask(ctx, http.MethodPut, id, &sb); err != nil {
 		return nil, err
 	}
-	ns := &sandbox{provider: p, id: id, netNS: p.settings.Seen(sb.NetNS)}
+	ns := &sandbox{provider: p, id: id, netNS: p.settings.DaemonPath(sb.NetNS)}
 	if len(sb.Nameservers) > 0 {
 		ns.resolv = filepath.Join(p.settings.RunDir, id+".resolv.conf")
 		text := "nameserver " + strings.Join(sb.Nameservers, "\nnameserver ") + "\noptions ndots:0\n"
@@ -146,7 +146,7 @@ func (s *sandbox) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.free = append(p.free, s)
-	time.AfterFunc(spareTime, func() {
+	time.AfterFunc(sandboxIdleTime, func() {
 		if p.take(s) == nil {
 			return // a later step has it, or had it
 		}

@@ -32,7 +32,7 @@ const maxMessage = 64 << 20
 
 // Serve is the program from its start to its end: when the daemon closes in, or
 // on a signal. front is the listening socket that the daemon hands over.
-func Serve(in io.Reader, front net.Listener) error {
+func Serve(in io.Reader, listener net.Listener) error {
 	var s build.Settings
 	lines := json.NewDecoder(in)
 	if err := lines.Decode(&s); err != nil {
@@ -69,7 +69,7 @@ func Serve(in io.Reader, front net.Listener) error {
 		// With these an error tells its client the exit code and the Dockerfile's line.
 		grpc.ChainUnaryInterceptor(grpcerrors.UnaryServerInterceptor, afterFailure(s, c.worker)), grpc.StreamInterceptor(grpcerrors.StreamServerInterceptor))
 	c.Register(srv)
-	clients := &connections{conns: make(chan net.Conn), done: make(chan struct{})}
+	clients := &connListener{conns: make(chan net.Conn), done: make(chan struct{})}
 	go func() {
 		if err := srv.Serve(clients); err != nil && !errors.Is(err, net.ErrClosed) {
 			bklog.G(ctx).WithError(err).Error("serve BuildKit's clients")
@@ -77,7 +77,7 @@ func Serve(in io.Reader, front net.Listener) error {
 	}()
 	h := &http.Server{Handler: c.handler(clients, s), ReadHeaderTimeout: time.Minute, BaseContext: func(net.Listener) context.Context { return ctx }}
 	context.AfterFunc(ctx, func() { _ = h.Close() })
-	if err := h.Serve(front); !errors.Is(err, http.ErrServerClosed) {
+	if err := h.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	srv.Stop() // ends what is being built, and waits for it
@@ -113,9 +113,9 @@ func isolate(old string) error {
 }
 
 // handler serves what the daemon passes on.
-func (c *service) handler(clients *connections, s build.Settings) http.Handler {
+func (c *service) handler(clients *connListener, s build.Settings) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("/", classic.Handler(clients.client, func(l classic.Limits) (string, error) { return limited("/sys/fs/cgroup", s.CgroupParent, l) }, s.DataDir))
+	mux.Handle("/", classic.Handler(clients.client, func(l classic.Limits) (string, error) { return ensureCgroup("/sys/fs/cgroup", s.CgroupParent, l) }, s.DataDir))
 	mux.HandleFunc("POST /session", func(w http.ResponseWriter, r *http.Request) {
 		if err := c.sessions.HandleHTTPRequest(r.Context(), w, r); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
@@ -140,14 +140,14 @@ func (c *service) handler(clients *connections, s build.Settings) http.Handler {
 	return mux
 }
 
-// connections is a listener of connections that began as HTTP requests.
-type connections struct {
+// connListener is a listener of connections that began as HTTP requests.
+type connListener struct {
 	conns chan net.Conn
 	done  chan struct{}
 }
 
 // client returns one within this program.
-func (c *connections) client(ctx context.Context) (*client.Client, error) {
+func (c *connListener) client(ctx context.Context) (*client.Client, error) {
 	return client.New(ctx, "", client.WithContextDialer(func(context.Context, string) (net.Conn, error) {
 		here, there := net.Pipe()
 		c.take(there)
@@ -155,7 +155,7 @@ func (c *connections) client(ctx context.Context) (*client.Client, error) {
 	}))
 }
 
-func (c *connections) take(conn net.Conn) {
+func (c *connListener) take(conn net.Conn) {
 	select {
 	case c.conns <- conn:
 	case <-c.done:
@@ -163,7 +163,7 @@ func (c *connections) take(conn net.Conn) {
 	}
 }
 
-func (c *connections) Accept() (net.Conn, error) {
+func (c *connListener) Accept() (net.Conn, error) {
 	select {
 	case conn := <-c.conns:
 		return conn, nil
@@ -172,9 +172,9 @@ func (c *connections) Accept() (net.Conn, error) {
 	}
 }
 
-func (c *connections) Close() error {
+func (c *connListener) Close() error {
 	close(c.done)
 	return nil
 }
 
-func (c *connections) Addr() net.Addr { return &net.UnixAddr{Name: "upgraded", Net: "unix"} }
+func (c *connListener) Addr() net.Addr { return &net.UnixAddr{Name: "upgraded", Net: "unix"} }

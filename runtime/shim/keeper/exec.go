@@ -22,7 +22,7 @@ type execution struct {
 	rows, cols uint64
 	exit       wire.ExitMsg
 	linger     *timer
-	told       bool
+	reported   bool
 }
 
 func (x *execution) master() int {
@@ -126,10 +126,10 @@ func (x *execution) ended(ws syscall.WaitStatus) {
 // tell ends the streams of the clients. Output of children that live on is read
 // and thrown away: closing the pipe would kill them.
 func (x *execution) tell() {
-	if x.told {
+	if x.reported {
 		return
 	}
-	x.told, x.onDone = true, nil
+	x.reported, x.onDone = true, nil
 	x.k.loop.stop(x.linger)
 	x.drain()
 	x.in.close()

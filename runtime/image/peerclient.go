@@ -27,8 +27,8 @@ var (
 	errLacks = errors.New("does not have it")
 )
 
-// neighbours remember how other nodes answered, for all pulls of a store.
-type neighbours struct {
+// peerClient remember how other nodes answered, for all pulls of a store.
+type peerClient struct {
 	answer time.Duration // time that a node has until its answer begins
 	stall  time.Duration // silence after which a transfer is given up
 
@@ -37,35 +37,35 @@ type neighbours struct {
 	slots  map[string]chan struct{} // guarded by mu
 }
 
-func newNeighbours() *neighbours {
-	return &neighbours{answer: 3 * time.Second, stall: 15 * time.Second, silent: map[string]time.Time{}, slots: map[string]chan struct{}{}}
+func newPeerClient() *peerClient {
+	return &peerClient{answer: 3 * time.Second, stall: 15 * time.Second, silent: map[string]time.Time{}, slots: map[string]chan struct{}{}}
 }
 
 // isSilent tells nodes that are left alone for now.
-func (n *neighbours) isSilent(node string) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return time.Now().Before(n.silent[node])
+func (pc *peerClient) isSilent(node string) bool {
+	pc.mu.Lock()
+	defer pc.mu.Unlock()
+	return time.Now().Before(pc.silent[node])
 }
 
-func (n *neighbours) heard(node string, answers bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	delete(n.silent, node)
+func (pc *peerClient) observe(node string, answers bool) {
+	pc.mu.Lock()
+	defer pc.mu.Unlock()
+	delete(pc.silent, node)
 	if !answers {
-		n.silent[node] = time.Now().Add(silentFor)
+		pc.silent[node] = time.Now().Add(silentFor)
 	}
 }
 
 // take reserves a transfer from a node; nil when there are enough.
-func (n *neighbours) take(node string) (release func()) {
-	n.mu.Lock()
-	slots := n.slots[node]
+func (pc *peerClient) take(node string) (release func()) {
+	pc.mu.Lock()
+	slots := pc.slots[node]
 	if slots == nil {
 		slots = make(chan struct{}, askedAtOnce)
-		n.slots[node] = slots
+		pc.slots[node] = slots
 	}
-	n.mu.Unlock()
+	pc.mu.Unlock()
 	select {
 	case slots <- struct{}{}:
 		return sync.OnceFunc(func() { <-slots })
@@ -76,13 +76,13 @@ func (n *neighbours) take(node string) (release func()) {
 
 // get sends one request to a node. An answer that does not begin in time ends
 // it, and so does silence later. The body must be closed.
-func (n *neighbours) get(ctx context.Context, peers Peers, node, path string, header http.Header) (*http.Response, error) {
+func (pc *peerClient) get(ctx context.Context, peers Peers, node, path string, header http.Header) (*http.Response, error) {
 	client := peers.Client(node)
 	if client == nil {
 		return nil, errors.New("cannot be reached")
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	guard := time.AfterFunc(n.answer, func() { cancel(fmt.Errorf("no answer for %s", n.answer)) })
+	guard := time.AfterFunc(pc.answer, func() { cancel(fmt.Errorf("no answer for %s", pc.answer)) })
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, (&url.URL{Scheme: "http", Host: node, Path: path}).String(), nil)
 	if err != nil {
 		cancel(nil)
@@ -101,7 +101,7 @@ func (n *neighbours) get(ctx context.Context, peers Peers, node, path string, he
 		cancel(nil)
 		return nil, err
 	}
-	resp.Body = &guardedBody{ReadCloser: resp.Body, ctx: ctx, cancel: cancel, guard: guard, stall: n.stall}
+	resp.Body = &guardedBody{ReadCloser: resp.Body, ctx: ctx, cancel: cancel, guard: guard, stall: pc.stall}
 	switch resp.StatusCode {
 	case http.StatusOK, http.StatusPartialContent:
 		return resp, nil
@@ -140,8 +140,8 @@ func (b *guardedBody) Close() error {
 }
 
 // manifest asks a node for an index or manifest, by tag, digest or image ID.
-func (n *neighbours) manifest(ctx context.Context, peers Peers, node, name, ref string) (ocispec.Descriptor, []byte, error) {
-	resp, err := n.get(ctx, peers, node, "/v2/"+name+"/manifests/"+ref, nil)
+func (pc *peerClient) manifest(ctx context.Context, peers Peers, node, name, ref string) (ocispec.Descriptor, []byte, error) {
+	resp, err := pc.get(ctx, peers, node, "/v2/"+name+"/manifests/"+ref, nil)
 	if err != nil {
 		return ocispec.Descriptor{}, nil, err
 	}
@@ -166,12 +166,12 @@ func (n *neighbours) manifest(ctx context.Context, peers Peers, node, name, ref 
 }
 
 // blob opens a blob of a node from an offset on.
-func (n *neighbours) blob(ctx context.Context, peers Peers, node, name string, d ocispec.Descriptor, offset int64) (io.ReadCloser, error) {
+func (pc *peerClient) blob(ctx context.Context, peers Peers, node, name string, d ocispec.Descriptor, offset int64) (io.ReadCloser, error) {
 	header := http.Header{}
 	if offset > 0 {
 		header.Set("Range", fmt.Sprintf("bytes=%d-", offset))
 	}
-	resp, err := n.get(ctx, peers, node, "/v2/"+name+"/blobs/"+d.Digest.String(), header)
+	resp, err := pc.get(ctx, peers, node, "/v2/"+name+"/blobs/"+d.Digest.String(), header)
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ import (
 func TestLeasesChangeTogether(t *testing.T) {
 	s := openStore(t, t.TempDir(), nil)
 	ctx := s.context(t.Context())
-	l := &leasesTogether{Manager: s.leases, db: s.db}
+	l := &batchedLeases{Manager: s.leases, db: s.db}
 	const n = 60
 	var all sync.WaitGroup
 	errs := make([]error, n)

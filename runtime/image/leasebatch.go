@@ -11,11 +11,11 @@ import (
 	bolt "go.etcd.io/bbolt"
 )
 
-// leasesTogether stores what several callers change at the same time in one
+// batchedLeases stores what several callers change at the same time in one
 // transaction. A builder changes leases some two hundred times when it packs the
 // layers of an image side by side, and each would wait for the disk on behalf of
 // all that came before it.
-type leasesTogether struct {
+type batchedLeases struct {
 	leases.Manager
 	db      *metadata.DB
 	mu      sync.Mutex
@@ -30,7 +30,7 @@ type leaseChange struct {
 	done chan struct{}
 }
 
-func (l *leasesTogether) Create(ctx context.Context, opts ...leases.Opt) (made leases.Lease, err error) {
+func (l *batchedLeases) Create(ctx context.Context, opts ...leases.Opt) (made leases.Lease, err error) {
 	err = l.change(ctx, func(ctx context.Context) error {
 		made, err = l.Manager.Create(ctx, opts...)
 		return err
@@ -38,19 +38,19 @@ func (l *leasesTogether) Create(ctx context.Context, opts ...leases.Opt) (made l
 	return made, err
 }
 
-func (l *leasesTogether) Delete(ctx context.Context, lease leases.Lease, opts ...leases.DeleteOpt) error {
+func (l *batchedLeases) Delete(ctx context.Context, lease leases.Lease, opts ...leases.DeleteOpt) error {
 	return l.change(ctx, func(ctx context.Context) error { return l.Manager.Delete(ctx, lease, opts...) })
 }
 
-func (l *leasesTogether) AddResource(ctx context.Context, lease leases.Lease, r leases.Resource) error {
+func (l *batchedLeases) AddResource(ctx context.Context, lease leases.Lease, r leases.Resource) error {
 	return l.change(ctx, func(ctx context.Context) error { return l.Manager.AddResource(ctx, lease, r) })
 }
 
-func (l *leasesTogether) DeleteResource(ctx context.Context, lease leases.Lease, r leases.Resource) error {
+func (l *batchedLeases) DeleteResource(ctx context.Context, lease leases.Lease, r leases.Resource) error {
 	return l.change(ctx, func(ctx context.Context) error { return l.Manager.DeleteResource(ctx, lease, r) })
 }
 
-func (l *leasesTogether) change(ctx context.Context, run func(context.Context) error) error {
+func (l *batchedLeases) change(ctx context.Context, run func(context.Context) error) error {
 	c := &leaseChange{ctx: ctx, run: run, done: make(chan struct{})}
 	l.mu.Lock()
 	l.waiting = append(l.waiting, c)
@@ -64,7 +64,7 @@ func (l *leasesTogether) change(ctx context.Context, run func(context.Context) e
 }
 
 // store goes on until nobody waits.
-func (l *leasesTogether) store() {
+func (l *batchedLeases) store() {
 	for {
 		l.mu.Lock()
 		group := l.waiting
@@ -81,7 +81,7 @@ func (l *leasesTogether) store() {
 	}
 }
 
-func (l *leasesTogether) commit(group []*leaseChange) {
+func (l *batchedLeases) commit(group []*leaseChange) {
 	err := l.db.Update(func(tx *bolt.Tx) error {
 		for _, c := range group {
 			c.err = c.run(boltutil.WithTransaction(c.ctx, tx))

@@ -10,23 +10,25 @@ import (
 	"time"
 )
 
-// desk gives networks to the program: PUT /ID opens one, DELETE /ID closes it.
-type desk struct {
+// networkServer gives networks to the program: PUT /ID opens one, DELETE /ID closes it.
+type networkServer struct {
 	networks Networks
 	mu       sync.Mutex
 	open     map[string]bool // guarded by mu
 }
 
-func newDesk(n Networks) *desk { return &desk{networks: n, open: map[string]bool{}} }
+func newNetworkServer(n Networks) *networkServer {
+	return &networkServer{networks: n, open: map[string]bool{}}
+}
 
-func (d *desk) serve(ctx context.Context, l net.Listener) {
+func (s *networkServer) serve(ctx context.Context, l net.Listener) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("PUT /{id}", func(w http.ResponseWriter, r *http.Request) {
 		id := r.PathValue("id")
-		d.mu.Lock()
-		d.open[id] = true
-		d.mu.Unlock()
-		sb, err := d.networks.Open(r.Context(), id)
+		s.mu.Lock()
+		s.open[id] = true
+		s.mu.Unlock()
+		sb, err := s.networks.Open(r.Context(), id)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return
@@ -34,7 +36,7 @@ func (d *desk) serve(ctx context.Context, l net.Listener) {
 		_ = json.NewEncoder(w).Encode(sb) // who asks has gone, and closeAll follows
 	})
 	mux.HandleFunc("DELETE /{id}", func(w http.ResponseWriter, r *http.Request) {
-		if err := d.close(r.PathValue("id")); err != nil {
+		if err := s.close(r.PathValue("id")); err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 		}
 	})
@@ -44,27 +46,27 @@ func (d *desk) serve(ctx context.Context, l net.Listener) {
 	_ = srv.Serve(l) // ends with ctx
 }
 
-func (d *desk) close(id string) error {
-	if err := d.networks.Close(context.Background(), id); err != nil {
+func (s *networkServer) close(id string) error {
+	if err := s.networks.Close(context.Background(), id); err != nil {
 		return err
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	delete(d.open, id)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.open, id)
 	return nil
 }
 
 // closeAll takes back the networks of a program that has ended.
-func (d *desk) closeAll() error {
-	d.mu.Lock()
-	left := make([]string, 0, len(d.open))
-	for id := range d.open {
+func (s *networkServer) closeAll() error {
+	s.mu.Lock()
+	left := make([]string, 0, len(s.open))
+	for id := range s.open {
 		left = append(left, id)
 	}
-	d.mu.Unlock()
+	s.mu.Unlock()
 	var errs []error
 	for _, id := range left {
-		errs = append(errs, d.close(id))
+		errs = append(errs, s.close(id))
 	}
 	return errors.Join(errs...)
 }
