@@ -9,38 +9,35 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// comparison finds nodes that know something else than this one. News are told
-// to some nodes by chance and a few times only, so in one of some thirty joins of
-// five nodes somebody missed one, and would have learned it half a minute later
-// from the next exchange of all that is known. Hence each answer to a probe
-// carries a sum of what the answering node knows. Who keeps finding the same
-// difference exchanges everything with that node: see Run.
+// comparison detects nodes whose member list differs from ours. An update is sent to
+// a few random nodes only, so about one in thirty joins of five nodes missed a node
+// until the next push/pull, half a minute later. Each probe ack therefore carries a
+// checksum of the member list. If a difference persists, Run starts a push/pull.
 type comparison struct{ g *Gossip }
 
-// AckPayload is the sum that goes with an answer.
+// AckPayload returns the checksum for a probe ack.
 func (c comparison) AckPayload() []byte {
 	sum := c.g.table.sum()
 	return sum[:]
 }
 
-// NotifyPingComplete looks at the sum of a node that answered. One without a sum
-// is of an older version: nothing is known of what it knows.
+// NotifyPingComplete compares an ack's checksum with ours. Older versions send none.
 func (c comparison) NotifyPingComplete(other *memberlist.Node, _ time.Duration, payload []byte) {
 	if len(payload) != len(checksum{}) || !c.g.table.diverged(checksum(payload), time.Now()) {
 		return
 	}
 	select {
 	case c.g.diverged <- gossipOf(other):
-	default: // Run has one to call
+	default: // a push/pull is already queued
 	}
 }
 
-// checksum of the living, with their addresses and what they tell of themselves, as
-// they sent it: versions that read it differently have the same sum. The dead are
-// left out: nodes forget them at different times.
+// checksum covers the live members' addresses and raw metadata, so that versions
+// that parse the metadata differently still agree. It omits dead members, because
+// nodes forget them at different times.
 type checksum [8]byte
 
-// checksumState is what the answers were compared with.
+// checksumState holds our checksum and the differing ones seen since it last changed.
 type checksumState struct {
 	sum   *checksum              // nil: to be made anew
 	first map[checksum]time.Time // when another sum was first seen beside this one
@@ -48,12 +45,11 @@ type checksumState struct {
 }
 
 const (
-	// slack is how long news may be on their way: some rounds of telling.
+	// slack is how long an update may take to spread: a few gossip rounds.
 	slack = time.Second
-	// maxSlack is slack after calls that changed nothing, doubled each time.
+	// maxSlack caps slack, which doubles after each push/pull that changes nothing.
 	maxSlack = 30 * time.Second
-	// maxSums is how many other sums are remembered: in a cluster where so much
-	// happens all will change again.
+	// maxSums bounds the remembered checksums. With that much churn, ours will soon change too.
 	maxSums = 64
 )
 
@@ -75,8 +71,8 @@ func (t *memberTable) sumLocked() checksum {
 	return *t.read.sum
 }
 
-// diverged reports whether another node's sum has differed from ours for too long,
-// while ours was the same: then one of the two has missed something.
+// diverged reports whether a peer's checksum has differed for too long while ours
+// was stable, which means that one of the two has missed an update.
 func (t *memberTable) diverged(theirs checksum, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

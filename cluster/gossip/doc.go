@@ -1,12 +1,11 @@
-// Package gossip tells which nodes are alive, by what the nodes find out about
-// each other: every node probes some others a few times a second, asks third
-// nodes when it gets no answer, and spreads what it learns. News can miss a node:
-// the answers to probes show it, and it asks for what it has missed.
+// Package gossip detects failed nodes with the SWIM protocol. Each node probes its
+// peers a few times a second, asks for indirect probes when one does not answer, and
+// gossips the result. Probe acks carry a checksum, so a node notices a missed
+// update.
 //
-// It is a witness, not a judge: what follows from a node's death is decided by
-// the manager that leads. Nodes are known by their ID; an address may change.
+// The package only observes; the leader decides what follows from a failure. Nodes
+// are identified by ID, and their addresses may change.
 //
-// It is the only package that imports memberlist, and may be imported by those
-// that wire the cluster. The numbers that decide how fast and how sure it is
-// stand in tuning.go with what they come to.
+// It is the only package that imports memberlist. tuning.go holds the timings and
+// their consequences.
 package gossip

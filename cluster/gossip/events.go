@@ -15,8 +15,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// memberTable keeps what the events have told. Memberlist forgets the dead after a
-// while; a manager that starts to lead wants to know them still.
+// memberTable records memberlist's events. It keeps dead members after memberlist
+// has forgotten them, because a new leader needs them.
 type memberTable struct {
 	self string
 
@@ -165,7 +165,7 @@ func parseMeta(data []byte) (Meta, error) {
 	return m, nil
 }
 
-// aliveFilter refuses nodes that say nonsense.
+// aliveFilter rejects nodes with invalid metadata.
 type aliveFilter struct{}
 
 func (aliveFilter) NotifyAlive(n *memberlist.Node) error {
@@ -176,8 +176,7 @@ func (aliveFilter) NotifyAlive(n *memberlist.Node) error {
 	return err
 }
 
-// delegate tells what memberlist asks of us, and hears the one message of our
-// own: a goodbye.
+// delegate supplies this node's metadata and receives leave messages.
 type delegate struct{ g *Gossip }
 
 func (d delegate) NodeMeta(limit int) []byte {
@@ -196,9 +195,8 @@ func (d delegate) NodeMeta(limit int) []byte {
 	return data
 }
 
-// NotifyMsg hears a goodbye. What others say to nobody in particular reaches
-// only most of them before they hear that the node is gone, hence it is told to
-// each: Leave.
+// NotifyMsg receives a leave message. Leave sends it to each node directly, because
+// a broadcast may arrive after the news that the node is gone.
 func (d delegate) NotifyMsg(b []byte) {
 	if node, ok := strings.CutPrefix(string(b), leavePrefix); ok {
 		d.g.table.markLeft(node)
@@ -212,8 +210,8 @@ func (delegate) GetBroadcasts(int, int) [][]byte { return nil }
 func (delegate) LocalState(bool) []byte          { return nil }
 func (delegate) MergeRemoteState([]byte, bool)   {}
 
-// conflict hears that a node is said to be at two addresses: it came back at
-// another one before the others found it dead at the old one.
+// conflict handles a node that came back at a new address before its old one was
+// declared dead.
 type conflict struct{ g *Gossip }
 
 func (c conflict) NotifyConflict(existing, other *memberlist.Node) {

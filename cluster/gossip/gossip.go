@@ -50,7 +50,7 @@ type Member struct {
 	Since  time.Time // of the last change of Alive, by this node's clock
 }
 
-// Gossip is one node's part in the talk.
+// Gossip is one node's membership in the gossip pool.
 type Gossip struct {
 	cfg   Config
 	log   *slog.Logger
@@ -60,7 +60,7 @@ type Gossip struct {
 	ring  *memberlist.Keyring
 	table *memberTable
 
-	diverged chan string   // addresses of nodes that know something else
+	diverged chan string   // addresses of nodes whose member list differs
 	seeded   chan struct{} // Know was given addresses that are new
 
 	mu      sync.Mutex
@@ -152,9 +152,8 @@ func split(addr string, port int) (string, int, error) {
 // Addr is host:port that others reach this node's gossip at.
 func (g *Gossip) Addr() string { return g.addr }
 
-// Join makes this node known to those at addrs (host:port of their gossip), and
-// them and all they know to it. It tries for as long as none of them answers.
-// The addresses are remembered: Run calls them again when this node is alone.
+// Join exchanges member lists with the nodes at addrs (gossip host:port), retrying
+// until one answers. Run uses the addresses again whenever this node is alone.
 func (g *Gossip) Join(ctx context.Context, addrs []string) error {
 	g.Know(addrs)
 	addrs = g.others(addrs)
@@ -182,8 +181,8 @@ func (g *Gossip) others(addrs []string) []string {
 	return slices.DeleteFunc(slices.Clone(addrs), func(a string) bool { return a == self })
 }
 
-// Know replaces the addresses that are called when this node knows nobody; new
-// ones are called at once.
+// Know replaces the seed addresses, which are used while this node is alone. New
+// ones are contacted at once.
 func (g *Gossip) Know(addrs []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -255,7 +254,7 @@ func (g *Gossip) SetKeys(keys [][]byte) error {
 	return nil
 }
 
-// Leave says goodbye, so that nobody waits for this node, and stops.
+// Leave announces that this node is leaving, and stops.
 func (g *Gossip) Leave(ctx context.Context) error {
 	wait := time.Second
 	if d, ok := ctx.Deadline(); ok {
@@ -266,7 +265,7 @@ func (g *Gossip) Leave(ctx context.Context) error {
 	g.mu.Unlock()
 	for _, n := range g.list.Members() {
 		if n.Name != g.cfg.Node {
-			_ = g.list.SendBestEffort(n, []byte(leavePrefix+g.cfg.Node)) // who does not hear it may hear it from others
+			_ = g.list.SendBestEffort(n, []byte(leavePrefix+g.cfg.Node)) // if it is lost, gossip may still spread the news
 		}
 	}
 	err := g.list.UpdateNode(wait / 2)
@@ -282,7 +281,7 @@ func (g *Gossip) Leave(ctx context.Context) error {
 	return nil
 }
 
-// Close stops without a word: to the others this node dies.
+// Close stops without an announcement, so the other nodes see a failure.
 func (g *Gossip) Close() error {
 	g.mu.Lock()
 	was := g.stopped

@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// retryInterval is how long a node waits before it calls others once more.
+// retryInterval is the base delay between reconnection attempts.
 const retryInterval = time.Second
 
-// Run calls others until ctx ends: all that are known while this node is alone,
-// and the dead now and then, so that halves of a cluster that took each other
-// for dead, and nodes that came back somewhere else, are found; and those that
-// know something else than this node, as one of the two has missed news.
+// Run repairs the pool until ctx ends. While this node is alone it contacts all
+// known addresses. It occasionally contacts dead members, to heal partitions and
+// find nodes that moved. It also synchronises with nodes whose member list has
+// diverged.
 func (g *Gossip) Run(ctx context.Context) error {
 	retry := time.NewTimer(jitter(retryInterval))
 	defer retry.Stop()
@@ -38,8 +38,8 @@ func (g *Gossip) Run(ctx context.Context) error {
 	}
 }
 
-// retry calls whom there is to call, and returns when to do so again: all nodes
-// together try the dead about as often, however many they are.
+// retry makes one round of attempts and returns the delay until the next. The delay
+// keeps the cluster's total rate of attempts independent of its size.
 func (g *Gossip) retry() time.Duration {
 	members := g.Members()
 	live := g.countAlive(members)
@@ -63,7 +63,7 @@ func (g *Gossip) countAlive(members []Member) (n int) {
 	return n
 }
 
-// pushPull exchanges all that is known with those at addrs. Nobody there is no error: Run comes again.
+// pushPull exchanges member lists with addrs. It ignores failures, because Run retries.
 func (g *Gossip) pushPull(addrs []string) {
 	if addrs = g.others(addrs); len(addrs) == 0 {
 		return

@@ -22,7 +22,7 @@ func (o Order) empty() bool {
 	return len(o.Files) == 0 && !o.Restart && len(o.Exec) == 0 && !o.Rebuild
 }
 
-// merge is both orders as one.
+// merge combines two orders.
 func (o Order) merge(other Order) Order {
 	byTarget := func(a, b File) int { return strings.Compare(a.Target, b.Target) }
 	files := append(slices.Clone(other.Files), o.Files...) // of two for one target the later rule's counts

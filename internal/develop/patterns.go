@@ -91,8 +91,8 @@ func reaches(pattern, dir string) bool {
 	return true
 }
 
-// isTempFile says whether a name is of a file that comes and goes while an editor
-// saves, or of what a tool keeps beside the code.
+// isTempFile reports whether a name belongs to an editor's temporary file or a
+// tool's metadata.
 func isTempFile(name string) bool {
 	has := func(prefix, suffix string) bool {
 		return len(name) > len(prefix+suffix) && strings.HasPrefix(name, prefix) && strings.HasSuffix(name, suffix)
@@ -107,7 +107,7 @@ func isTempFile(name string) bool {
 		has(".", ".kate-swp") || has(".goutputstream-", "") // editors of desktops
 }
 
-// hasTempComponent says whether something on the way from dir to path is passing.
+// hasTempComponent reports whether isTempFile matches any component between dir and path.
 func hasTempComponent(dir, path string) bool {
 	for name := range strings.SplitSeq(strings.TrimPrefix(path, dir), "/") {
 		if isTempFile(name) {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// report is told when all containers of a service have got what changed.
+// report is printed when all containers of a service have received a change.
 type report struct {
 	service          string
 	order            Order
@@ -17,7 +17,7 @@ type report struct {
 	containers, left int // that have it, that are to get it
 }
 
-// acknowledge takes note that a container has what the reports are about, or is gone.
+// acknowledge records that a container has received the reported changes, or is gone.
 func (s *Session) acknowledge(ctx context.Context, reports []*report, has bool) {
 	for _, r := range reports {
 		if has {

@@ -54,7 +54,7 @@ type Session struct {
 	tasks    sync.WaitGroup
 }
 
-// queue is a container and what it is to get next.
+// queue holds the pending changes of one container.
 type queue struct {
 	Container
 	busy    bool // something is on its way
@@ -151,7 +151,8 @@ func (s *Session) change(ctx context.Context, paths []string) {
 	s.build(ctx)
 }
 
-// updateContainers takes note of the containers that there are now. A new one gets what its image has not.
+// updateContainers records the current containers. A new one gets the changes that
+// its image lacks.
 func (s *Session) updateContainers(ctx context.Context, list []Container) {
 	now := map[string]bool{}
 	for _, c := range list {
@@ -181,7 +182,7 @@ func (s *Session) drop(ctx context.Context, q *queue) {
 	s.acknowledge(ctx, q.reports, false)
 }
 
-// send puts the next order of a container on its way, unless one is.
+// send starts a container's next delivery, unless one is in flight.
 func (s *Session) send(ctx context.Context, q *queue) {
 	if q.busy || q.next.empty() {
 		return
@@ -207,7 +208,7 @@ func (s *Session) send(ctx context.Context, q *queue) {
 	})
 }
 
-// retryDelay is the time until a container is offered again what it could not take; then it doubles, three times.
+// retryDelay is the first delay after a failed delivery. It doubles up to three times.
 const retryDelay = time.Second
 
 func (s *Session) delivered(ctx context.Context, d delivery) {

@@ -19,19 +19,19 @@ import (
 	"github.com/dhow-project/dhow/internal/durable"
 )
 
-// IdleTime after which the program ends.
+// IdleTime is how long the builder process stays up without clients.
 const IdleTime = 5 * time.Minute
 
-// stopTimeout is how long the program may take to end.
+// stopTimeout is how long the process may take to exit before it is killed.
 const stopTimeout = 10 * time.Second
 
-// Networks make the network of a RUN.
+// Networks creates the network sandboxes of RUN steps.
 type Networks interface {
 	Open(ctx context.Context, id string) (Sandbox, error)
 	Close(ctx context.Context, id string) error
 }
 
-// Config of a Builder.
+// Config configures a Builder.
 type Config struct {
 	Program  func() (string, error) // path of dhow-build, or why there is none
 	Settings Settings
@@ -43,8 +43,7 @@ type Config struct {
 	Log      *slog.Logger
 }
 
-// Builder is the program, as far as the daemon sees it. Its methods may be
-// called concurrently.
+// Builder manages the dhow-build process. It is safe for concurrent use.
 type Builder struct {
 	cfg Config
 
@@ -63,8 +62,8 @@ func New(c Config) *Builder {
 	return &Builder{cfg: c}
 }
 
-// Used tells whether there is a cache: its records, or what the image store keeps
-// for records that somebody has removed.
+// Used reports whether a build cache exists, either as records or as content that
+// the image store still holds for deleted records.
 func (b *Builder) Used() bool { return b.hasRecords() || b.cfg.Lent() }
 
 func (b *Builder) hasRecords() bool {
@@ -72,8 +71,8 @@ func (b *Builder) hasRecords() bool {
 	return err == nil
 }
 
-// Dial opens a connection to the program, which it starts if it has to. The
-// program stays as long as one is open, and a while after.
+// Dial connects to the builder process and starts it if necessary. The process stays
+// up until it has had no connection for Config.Idle.
 func (b *Builder) Dial(ctx context.Context) (net.Conn, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -81,7 +80,7 @@ func (b *Builder) Dial(ctx context.Context) (net.Conn, error) {
 		return nil, errors.New("the daemon is ending")
 	}
 	conn, err := b.connect(ctx)
-	if err != nil && b.running != nil { // it has been killed, and what it left is being removed
+	if err != nil && b.running != nil { // the process was killed: wait for its cleanup, then retry
 		select {
 		case <-b.running.done:
 			conn, err = b.connect(ctx)
@@ -118,9 +117,8 @@ func (b *Builder) connect(ctx context.Context) (net.Conn, error) {
 	return conn, nil
 }
 
-// Resume starts the program when the last one did not end by itself, or its
-// records are lost, so that it removes what was half-done or is of no use.
-// Nobody has to build for that.
+// Resume starts the process if the last one crashed or the cache records are lost,
+// so that it cleans up without waiting for the next build.
 func (b *Builder) Resume() {
 	if _, err := os.Stat(b.runningPath()); err != nil && (b.hasRecords() || !b.cfg.Lent()) {
 		return
@@ -130,7 +128,7 @@ func (b *Builder) Resume() {
 		b.cfg.Log.Warn("clean up after a build that was cut off", "error", err)
 		return
 	}
-	defer conn.Close() //nolint:errcheck // nothing was asked
+	defer conn.Close() //nolint:errcheck // nothing was sent
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.running != nil {
@@ -143,7 +141,7 @@ const RunningFile = "running"
 
 func (b *Builder) runningPath() string { return filepath.Join(b.cfg.Settings.DataDir, RunningFile) }
 
-// clientConn is a connection that counts.
+// clientConn is a connection that keeps the process alive until it is closed.
 type clientConn struct {
 	net.Conn
 	release func()
@@ -154,7 +152,7 @@ func (c *clientConn) Close() error {
 	return c.Conn.Close()
 }
 
-// CloseWrite lets a request's end be seen while its answer still comes.
+// CloseWrite half-closes the connection, so that the response can still arrive.
 func (c *clientConn) CloseWrite() error {
 	if h, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return h.CloseWrite()
@@ -200,12 +198,12 @@ func (b *Builder) Close() error {
 	return nil
 }
 
-// process is one run of the program and what the daemon serves to it.
+// process is one run of dhow-build, together with the services that the daemon offers it.
 type process struct {
 	cmd    *exec.Cmd
 	stdin  io.Closer
 	cancel context.CancelFunc
-	done   chan struct{} // closed when all has ended
+	done   chan struct{} // closed after the process has exited and been cleaned up
 
 	resumed bool // it was started to clean up; guarded by Builder.mu
 }
@@ -219,7 +217,7 @@ func (p *process) exited() bool {
 	}
 }
 
-// terminate ends the program and waits for it.
+// terminate stops the process and waits for it.
 func (p *process) terminate() {
 	_ = p.stdin.Close()
 	select {
@@ -240,14 +238,14 @@ func (b *Builder) prepare(s Settings) error {
 			return err
 		}
 	}
-	// A power cut during a build: nobody knows which of the steps' files had reached the disk.
+	// After a power cut during a build, any of the steps' files may be incomplete.
 	if boot, err := os.ReadFile(b.runningPath()); err == nil && string(boot) != durable.Boot() {
 		b.cfg.Log.Warn("the machine went down while it built: the build cache begins anew")
 		if err := os.Remove(filepath.Join(s.DataDir, "cache.db")); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	return durable.WriteFile(b.runningPath(), []byte(durable.Boot()), 0o600) // it has to outlive that power cut itself
+	return durable.WriteFile(b.runningPath(), []byte(durable.Boot()), 0o600) // the marker itself must survive a power cut
 }
 
 func (b *Builder) start() (_ *process, err error) {
@@ -311,7 +309,7 @@ func (b *Builder) start() (_ *process, err error) {
 	if err := json.NewEncoder(stdin).Encode(s); err != nil {
 		return nil, errors.Join(err, cmd.Process.Kill(), cmd.Wait())
 	}
-	_, _ = api.Close(), socket.Close() // the program has it
+	_, _ = api.Close(), socket.Close() // the child has its own descriptor
 	b.cfg.Log.Info("builder started", "pid", cmd.Process.Pid)
 	ctx, stop := context.WithCancel(context.Background())
 	p := &process{cmd: cmd, stdin: stdin, cancel: stop, done: make(chan struct{})}
@@ -319,7 +317,7 @@ func (b *Builder) start() (_ *process, err error) {
 	return p, nil
 }
 
-// supervise serves the program until it ends, and then takes back what it had.
+// supervise serves the process until it exits, then releases its resources.
 func (b *Builder) supervise(ctx context.Context, p *process, images, networks net.Listener) {
 	var serving sync.WaitGroup
 	serving.Go(func() {
@@ -354,12 +352,12 @@ func (b *Builder) supervise(ctx context.Context, p *process, images, networks ne
 	b.mu.Lock()
 	again := !p.resumed
 	b.mu.Unlock()
-	if again { // once: it may be the cleaning that fails
+	if again { // only once, because the cleanup itself may be what crashes
 		b.Resume()
 	}
 }
 
-// logWriter are what the program says, for the log.
+// logWriter sends the process's output to the debug log.
 type logWriter struct{ log *slog.Logger }
 
 func (l logWriter) Write(p []byte) (int, error) {

@@ -7,9 +7,9 @@
 //	                        |                    |  images, layers, leases: runtime/image/lend
 //	                        +--- Lend, Network <-+  a network for RUN
 //
-// The program lives in a process and mount namespace of its own. Whatever ends
-// it, kill -9 too, the kernel ends all that it has started and takes back all
-// that it has mounted. It ends by itself when the daemon does.
+// The builder runs in its own PID and mount namespaces. However it exits, even by
+// kill -9, the kernel kills its children and removes its mounts. It also exits
+// when the daemon does.
 //
-// This package imports nothing of BuildKit: the daemon imports it.
+// The daemon imports this package, so it must not import BuildKit.
 package build

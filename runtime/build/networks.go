@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// networkServer gives networks to the program: PUT /ID opens one, DELETE /ID closes it.
+// networkServer provides sandboxes to the builder: PUT /ID opens one, DELETE /ID closes it.
 type networkServer struct {
 	networks Networks
 	mu       sync.Mutex
@@ -33,7 +33,7 @@ func (s *networkServer) serve(ctx context.Context, l net.Listener) {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return
 		}
-		_ = json.NewEncoder(w).Encode(sb) // who asks has gone, and closeAll follows
+		_ = json.NewEncoder(w).Encode(sb) // fails only if the builder died, and then closeAll runs
 	})
 	mux.HandleFunc("DELETE /{id}", func(w http.ResponseWriter, r *http.Request) {
 		if err := s.close(r.PathValue("id")); err != nil {
@@ -56,7 +56,7 @@ func (s *networkServer) close(id string) error {
 	return nil
 }
 
-// closeAll takes back the networks of a program that has ended.
+// closeAll closes the sandboxes that an exited builder left open.
 func (s *networkServer) closeAll() error {
 	s.mu.Lock()
 	left := make([]string, 0, len(s.open))

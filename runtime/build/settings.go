@@ -5,8 +5,8 @@ import (
 	"strconv"
 )
 
-// Settings are what the program reads, as one line of JSON, from its standard
-// input. It ends when that is closed.
+// Settings configure the builder process, which reads them as one line of JSON from
+// its standard input. It exits when that input is closed.
 type Settings struct {
 	DataDir string `json:"dataDir"` // the cache's records
 	RunDir  string `json:"runDir"`  // sockets, bundles
@@ -34,11 +34,11 @@ func (s Settings) Images() string { return filepath.Join(s.RunDir, "images.sock"
 // Networks is the socket on which the daemon makes networks for RUN.
 func (s Settings) Networks() string { return filepath.Join(s.RunDir, "networks.sock") }
 
-// Processes is where the program keeps the /proc that the daemon has.
+// Processes is where the builder mounts the daemon's /proc.
 func (s Settings) Processes() string { return filepath.Join(s.RunDir, "proc") }
 
-// DaemonPath is a path as the daemon sees it. What the daemon has mounted since the
-// program started, such as the namespace of a network, is only there.
+// DaemonPath returns a path into the daemon's mount namespace. Mounts made after the
+// builder started, such as network namespaces, are visible only there.
 func (s Settings) DaemonPath(path string) string {
 	return filepath.Join(s.Processes(), strconv.Itoa(s.Daemon), "root", path)
 }

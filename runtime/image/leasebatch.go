@@ -11,10 +11,9 @@ import (
 	bolt "go.etcd.io/bbolt"
 )
 
-// batchedLeases stores what several callers change at the same time in one
-// transaction. A builder changes leases some two hundred times when it packs the
-// layers of an image side by side, and each would wait for the disk on behalf of
-// all that came before it.
+// batchedLeases commits concurrent lease changes in one transaction. A builder makes
+// about two hundred changes while it exports an image's layers, and each would
+// otherwise wait for the fsyncs of all earlier ones.
 type batchedLeases struct {
 	leases.Manager
 	db      *metadata.DB
@@ -63,7 +62,7 @@ func (l *batchedLeases) change(ctx context.Context, run func(context.Context) er
 	return c.err
 }
 
-// store goes on until nobody waits.
+// store commits batches until the queue is empty.
 func (l *batchedLeases) store() {
 	for {
 		l.mu.Lock()

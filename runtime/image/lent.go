@@ -26,7 +26,7 @@ func (s *Store) Lend(ctx context.Context, l net.Listener) error {
 	srv := lend.Server(lend.Stores{
 		Content: s.content, Snapshots: s.snaps, Leases: &batchedLeases{Manager: s.leases, db: s.db}, Images: lentNames{s},
 		Context: func(ctx context.Context) context.Context {
-			if _, ok := namespaces.Namespace(ctx); !ok { // who asks for names does not say
+			if _, ok := namespaces.Namespace(ctx); !ok { // image requests carry no namespace
 				ctx = namespaces.WithNamespace(ctx, namespace)
 			}
 			return log.WithLogger(ctx, s.logger)
@@ -117,7 +117,7 @@ func (s *Store) takeOver(id, chain digest.Digest) {
 	ctx := s.context(context.Background())
 	err := s.ensureUnpacked(ctx, id, chain)
 	if _, gone := s.findID(ctx, id.String(), id.Encoded(), nil); errors.Is(gone, runtime.ErrNotFound) {
-		_, err = s.collect(ctx) // who has removed it meanwhile could not remove these layers
+		_, err = s.collect(ctx) // a concurrent removal could not free these layers
 	}
 	if err != nil {
 		s.log.Warn("unpack image", "image", id, "error", err) // its first container tries again
@@ -146,8 +146,8 @@ func (s *Store) held(ctx context.Context, all []leases.Lease) (held map[string]b
 	return held, old, nil
 }
 
-// RegistryHosts is the way to registries for a builder: the daemon's mirrors,
-// certificates and patience. Who builds brings the logins.
+// RegistryHosts gives a builder the daemon's mirrors, certificates and timeouts. The
+// build's client supplies the credentials.
 func RegistryHosts(c Config) docker.RegistryHosts {
 	s := &Store{cfg: c, log: slog.New(slog.DiscardHandler), dial: dialRegistry, stall: stallTime}
 	return func(host string) ([]docker.RegistryHost, error) {

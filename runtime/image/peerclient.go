@@ -27,7 +27,7 @@ var (
 	errLacks = errors.New("does not have it")
 )
 
-// peerClient remember how other nodes answered, for all pulls of a store.
+// peerClient fetches from other nodes and tracks their responsiveness across all pulls.
 type peerClient struct {
 	answer time.Duration // time that a node has until its answer begins
 	stall  time.Duration // silence after which a transfer is given up

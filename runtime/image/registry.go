@@ -34,7 +34,7 @@ var defaultCertsDirs = []string{"/etc/dhow/certs.d", "/etc/docker/certs.d"}
 
 func userAgent() http.Header { return http.Header{"User-Agent": {"dhow"}} }
 
-// operation is what somebody wants of a registry.
+// operation is the purpose of a registry connection.
 type operation int
 
 const (

@@ -16,9 +16,9 @@ import (
 // back later. A limit of hours is for the person to know.
 const mostWait = 5 * time.Minute
 
-// hostBoundTransport keeps the registry's credentials from everybody else: registries
-// redirect to the servers of their storage, and Go lets a header go along to
-// another port or a subdomain.
+// hostBoundTransport sends a registry's credentials to that host only. Registries
+// redirect to storage servers, and Go forwards headers to other ports and
+// subdomains.
 type hostBoundTransport struct {
 	http.RoundTripper
 	own      *url.URL

@@ -9,15 +9,14 @@ import (
 	"github.com/opencontainers/go-digest"
 )
 
-// progress turns what BuildKit tells of its work, which runs side by side, into
-// the text of the old builder: one step after the other, each with its whole
-// output. A step that has the word keeps it until it is done; what others print
-// meanwhile waits.
+// progress converts BuildKit's concurrent progress to the classic builder's output:
+// one step after another, each with all of its output. The output of other steps is
+// buffered until the current one is done.
 type progress struct {
 	steps   []step
 	stages  stages
 	work    []*stepState // of each step
-	current int          // the step that has the word; -1: none
+	current int          // index of the step being printed; -1: none
 	byID    map[digest.Digest]int
 }
 
@@ -25,10 +24,10 @@ type progress struct {
 type stepState struct {
 	parts     map[digest.Digest]*client.Vertex
 	last      digest.Digest
-	output    []byte // not yet told
-	announced bool   // its line "Step ..."
+	output    []byte // not yet printed
+	announced bool   // its "Step ..." line was printed
 	started   bool
-	ended     bool // and what it had to say was told
+	ended     bool // all of its output was printed
 }
 
 func newProgress(steps []step, names stages) *progress {
@@ -55,7 +54,7 @@ func (p *progress) next(s *client.SolveStatus) string {
 	return out.String()
 }
 
-// pulls returns how far the base image of the step with the word has come.
+// pulls returns the pull progress of the current step's base image.
 func (p *progress) pulls(s *client.SolveStatus) []message {
 	var out []message
 	for _, v := range s.Statuses {
@@ -101,7 +100,7 @@ func (p *progress) find(where stepRef) int {
 	return len(p.steps) - 1
 }
 
-// writeCurrent writes what the step with the word has to say, and reports whether another has it now.
+// writeCurrent prints the current step's output and reports whether it moved to another.
 func (p *progress) writeCurrent(out *strings.Builder) bool {
 	if p.current < 0 {
 		for i, w := range p.work {
@@ -190,7 +189,7 @@ func (w *stepState) done() bool {
 	return true
 }
 
-// flush writes the output so far. A character that is not whole yet waits.
+// flush writes the buffered output. It holds back an incomplete UTF-8 character.
 func (w *stepState) flush(out *strings.Builder, all bool) {
 	n := len(w.output)
 	if !all {

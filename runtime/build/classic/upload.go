@@ -18,7 +18,7 @@ import (
 // when it has a session and no buildx.
 const uploadRequest = "upload-request"
 
-// uploads brings both together.
+// uploads pairs each upload with its build.
 type uploads struct {
 	mu   sync.Mutex
 	byID map[string]chan *archive // guarded by mu

@@ -12,8 +12,7 @@ import (
 	"github.com/moby/buildkit/util/suggest"
 )
 
-// builtinArgs are the args that builds have without an ARG: of proxies, of platforms, and
-// for BuildKit itself.
+// builtinArgs matches the args that need no ARG: proxy, platform and BuildKit settings.
 var builtinArgs = regexp.MustCompile(`^((?i:\w+_PROXY)|(BUILD|TARGET)(PLATFORM|OS|ARCH|VARIANT)|BUILDKIT_\w+|SOURCE_DATE_EPOCH)$`)
 
 // declared adds the names of a Dockerfile's ARGs; false: only the builder reads it.
@@ -40,8 +39,8 @@ func (in *inputs) declared(names map[string]bool) bool {
 	return true
 }
 
-// unused are warnings about args that no Dockerfile of an order takes: BuildKit
-// says nothing of them. One that others take may be meant for those.
+// unused warns about args that no Dockerfile in the request declares, which BuildKit
+// ignores silently. An arg that any of them declares is not reported.
 func unused(jobs map[string]*job) (out []string) {
 	names := map[string]bool{}
 	for _, j := range jobs {

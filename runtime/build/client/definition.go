@@ -72,9 +72,9 @@ func readText(path string) ([]byte, error) {
 	return text, err
 }
 
-// definitionState is a directory with a Dockerfile and what COPY leaves out. It goes
-// along with the order: to be asked for both files takes the builder longer than
-// all the rest of a build that is in the cache.
+// definitionState returns a directory with the Dockerfile and its ignore file. It is
+// sent with the request, because fetching both files takes the builder longer than
+// the rest of a cached build.
 func definitionState(file string, text, ignored []byte) llb.State {
 	return llb.Scratch().File(
 		llb.Mkfile("/"+file, 0o644, text).Mkfile("/"+file+".dockerignore", 0o644, ignored),
@@ -111,8 +111,8 @@ func checkPatterns(path string, text []byte) error {
 	return nil
 }
 
-// customFrontend tells whether a frontend of somebody else's reads the Dockerfile: not
-// all of them take it from the order.
+// customFrontend reports whether a third-party frontend reads the Dockerfile. Not
+// all of them accept it as part of the request.
 func customFrontend(text []byte, args map[string]string) bool {
 	syntax, _, _, ok := parser.DetectSyntax(text)
 	if by, given := args["BUILDKIT_SYNTAX"]; given {

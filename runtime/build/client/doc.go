@@ -1,4 +1,3 @@
-// Package client is the side of a build that is with the person who typed it: it
-// sends contexts, secrets and logins to the builder behind the daemon's socket
-// and shows how far it is.
+// Package client is the user's side of a build. It sends contexts, secrets and
+// credentials to the builder through the daemon's socket, and shows the progress.
 package client

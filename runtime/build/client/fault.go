@@ -103,7 +103,7 @@ func (in *inputs) location(err error) string {
 	return ""
 }
 
-// relative is how a person in this directory calls a file below it.
+// relative shortens a path below the working directory.
 func relative(file string) string {
 	if wd, err := os.Getwd(); err == nil {
 		if rel, err := filepath.Rel(wd, file); err == nil && filepath.IsLocal(rel) {
@@ -122,7 +122,7 @@ func instruction(lines []string) string {
 	return text
 }
 
-// wrappings are what BuildKit says of its own ways before it comes to the point.
+// wrappings matches the prefixes that BuildKit puts before an error's cause.
 var wrappings = regexp.MustCompile(`^((failed to solve|failed to run Build function|failed to load LLB|failed to compute cache key|failed to read dockerfile|failed to load cache key|Unknown|process ".*" did not complete successfully):|rpc error: code = \w+ desc =) `)
 
 var (

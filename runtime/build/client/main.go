@@ -19,7 +19,7 @@ import (
 // api.BuildResult to the standard output.
 func Main([]string) int {
 	logrus.SetOutput(io.Discard) // of BuildKit's code: it is no part of what a build says
-	// Whoever gave the order may be killed: nobody waits for the images then.
+	// Stop building if the parent process is killed.
 	_ = unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGTERM), 0, 0, 0)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

@@ -25,8 +25,8 @@ type screen struct {
 	feeds sync.WaitGroup
 
 	mu sync.Mutex
-	// owner of a step is the build that first told of it. Builds share steps,
-	// and each tells of all of its own: once is enough for a reader.
+	// owner maps a step to the build that reported it first. Builds share steps, and
+	// each step should be shown once.
 	owner map[digest.Digest]*feed // guarded by mu
 	// tails are the last lines of steps; nil when the display shows them itself.
 	tails map[digest.Digest][]byte // guarded by mu
@@ -44,7 +44,7 @@ func (s *screen) tail(step digest.Digest) string {
 	return strings.TrimRight(string(s.tails[step]), "\n")
 }
 
-// feed is what one build tells.
+// feed is the progress of one build.
 type feed struct {
 	screen *screen
 	prefix string   // of its steps' names; "" when there is only one build
@@ -86,8 +86,8 @@ func (s *screen) close(out io.Writer) {
 	}
 }
 
-// follow returns a channel for the steps of one build, which closes it; told is
-// closed when they have all been seen to.
+// follow returns the channel for one build's progress, which the build closes.
+// drained is closed when all of it has been processed.
 func (s *screen) follow(prefix, file string, hidden [][]byte) (steps chan *bk.SolveStatus, drained <-chan struct{}) {
 	in, end := make(chan *bk.SolveStatus), make(chan struct{})
 	f := &feed{screen: s, prefix: prefix, file: relative(file), hidden: hidden}
@@ -103,7 +103,7 @@ func (s *screen) follow(prefix, file string, hidden [][]byte) (steps chan *bk.So
 	return in, end
 }
 
-// own is the part of st that no other build tells.
+// own filters st down to the steps that this build owns.
 func (f *feed) own(st *bk.SolveStatus) *bk.SolveStatus {
 	s := f.screen
 	s.mu.Lock()
@@ -160,7 +160,7 @@ func (f *feed) warning(w *bk.VertexWarning) string {
 	return f.file + ": " + text
 }
 
-// leave lets others tell how the steps end that this build shared with them.
+// leave gives up this build's shared steps, so that other builds report their end.
 func (f *feed) leave() {
 	f.screen.mu.Lock()
 	defer f.screen.mu.Unlock()

@@ -23,18 +23,17 @@ func directory(path string) (tree, error) {
 	return tree{path, fs}, err
 }
 
-// key is short for an ID. By that of a directory the builder finds what it was
-// sent of it the last time, so that only changes are sent again.
+// key shortens an ID. The builder uses a directory's key to find its previous copy,
+// so that only changes are sent.
 func key(id string) string {
 	sum := sha256.Sum256([]byte(id))
 	return hex.EncodeToString(sum[:8])
 }
 
-// assignSessions decides which build offers which directory. Mostly that is its own
-// session, which ends with it. A directory that several builds use has a session
-// for itself: it is then one source to BuildKit, is sent once, and what is made
-// of it is made once. So has one of a service that others build on: its steps
-// are among theirs.
+// assignSessions decides which session offers each directory. Usually it is the
+// build's own. A directory that several builds use gets a separate session, so that
+// BuildKit transfers and processes it once. So does the directory of a service that
+// others build on, because they include its steps.
 func assignSessions(jobs map[string]*job) map[string]tree {
 	uses, bases := map[string]int{}, map[string]bool{}
 	for _, j := range jobs {

@@ -10,10 +10,9 @@ import (
 	"github.com/moby/buildkit/frontend/gateway/client"
 )
 
-// Build is BuildKit's Dockerfile frontend. A first line such as
-// `# syntax=docker/dockerfile:1` makes that one fetch an image with another
-// frontend and hand over to it, for each build. When the one here is as new as
-// what is asked for, it does the work itself.
+// Build runs BuildKit's Dockerfile frontend. A `# syntax=docker/dockerfile:1` line
+// normally makes every build fetch a frontend image and delegate to it. Build skips
+// that if the built-in frontend is at least as new as the requested one.
 func Build(ctx context.Context, c client.Client) (*client.Result, error) {
 	i := &interceptor{Client: c}
 	res, err := builder.Build(ctx, i)
@@ -23,10 +22,10 @@ func Build(ctx context.Context, c client.Client) (*client.Result, error) {
 	return res, fixSuggestion(err)
 }
 
-// interceptor is where the frontend hands over to the one of an image.
+// interceptor catches the delegation to a frontend image.
 type interceptor struct {
 	client.Client
-	opts map[string]string // of the hand-over, when it is not necessary
+	opts map[string]string // options of the intercepted request; nil if there was none
 }
 
 var errServedHere = errors.New("the frontend that is built in serves this syntax")
@@ -39,8 +38,8 @@ func (i *interceptor) Solve(ctx context.Context, req client.SolveRequest) (*clie
 	return i.Client.Solve(ctx, req)
 }
 
-// optsOverride has the options of a hand-over, "cmdline" among them: by that a frontend
-// knows that it is the one that the syntax line names.
+// optsOverride supplies the intercepted options. They include "cmdline", which tells
+// the frontend that it is the one that the syntax line names.
 type optsOverride struct {
 	client.Client
 	opts map[string]string

@@ -15,8 +15,8 @@ import (
 // suggestion is what BuildKit appends to the error of an unknown instruction.
 var suggestion = regexp.MustCompile(`\(did you mean \w+\?\)`)
 
-// fixSuggestion mends the suggestion in the error of an unknown instruction: of several
-// that are equally near, BuildKit names any, such as ENV for RNU.
+// fixSuggestion improves the hint for an unknown instruction. BuildKit picks any of
+// the equally close candidates, such as ENV for RNU.
 func fixSuggestion(err error) error {
 	var unknown *instructions.UnknownInstructionError
 	if !errors.As(err, &unknown) {
@@ -26,7 +26,7 @@ func fixSuggestion(err error) error {
 	return &rewordedError{error: err, text: text}
 }
 
-// rewordedError is an error in other words; what it tells programs stays.
+// rewordedError changes an error's message and keeps the error for unwrapping.
 type rewordedError struct {
 	error
 	text string
@@ -35,8 +35,8 @@ type rewordedError struct {
 func (s *rewordedError) Error() string { return s.text }
 func (s *rewordedError) Unwrap() error { return s.error }
 
-// nearest is the instruction that takes the fewest changes; letters that are only
-// in another order count less than others.
+// nearest returns the instruction with the smallest edit distance. Reordered letters
+// cost less than other edits.
 func nearest(word string) string {
 	word = strings.ToLower(word)
 	best, least := "", 0

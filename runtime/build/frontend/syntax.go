@@ -10,9 +10,9 @@ import (
 // image is the name under which BuildKit's own frontend is published.
 const image = "docker.io/docker/dockerfile"
 
-// serves says whether the frontend of version have, such as "1.28.0", does what
-// an image of a syntax line would. One that is named by its digest is meant
-// exactly. "labs" has more than the others only in releases before this one.
+// serves reports whether the built-in frontend of version have, such as "1.28.0",
+// can replace the image in a syntax line. An image pinned by digest is never
+// replaced. "labs" had extra features only in earlier releases.
 func serves(have, syntax string) bool {
 	ref, err := reference.ParseNormalizedNamed(syntax)
 	if err != nil || ref.Name() != image {
@@ -29,8 +29,8 @@ func serves(have, syntax string) bool {
 	return tag == "latest" || tag == "labs" || !newer(tag, have)
 }
 
-// newer compares versions of one to three numbers, of which those that are left
-// out are the newest: "1" is what 1 has come to. A tag that is none is newer.
+// newer reports whether tag is newer than have. A missing component means the
+// latest, so "1" is the latest 1.x. A tag that is not a version counts as newer.
 func newer(tag, have string) bool {
 	have, _, _ = strings.Cut(have, "-")
 	here := strings.Split(have, ".")

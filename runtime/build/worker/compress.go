@@ -13,20 +13,20 @@ import (
 	"github.com/moby/buildkit/util/progress"
 )
 
-// gzipLevel of new layers. Most of a build's end is spent here; a layer is a few
-// hundredths larger than at the level that BuildKit takes, and is there in a
-// third of the time.
+// gzipLevel applies to new layers, whose compression dominates the end of a build.
+// Compared with BuildKit's level it takes a third of the time and adds a few
+// percent.
 const gzipLevel = 3
 
-// fastGzip is BuildKit's gzip with a faster library. What reads it sees no difference.
+// fastGzip replaces BuildKit's gzip with a faster, compatible library.
 type fastGzip struct{ compression.Type }
 
 func (fastGzip) Compress(context.Context, compression.Config) (compression.Compressor, compression.Finalizer) {
 	return func(w io.Writer, _ string) (io.WriteCloser, error) { return gzip.NewWriterLevel(w, gzipLevel) }, nil
 }
 
-// compress makes the blobs of new layers, unless the client asks for others than
-// the usual ones. The exporter then finds them.
+// compress creates the blobs of new layers for the exporter, unless the client asked
+// for non-default compression.
 func (w worker) compress(ctx context.Context, refs []cache.ImmutableRef, c compression.Config, sessionID string) error {
 	if c.Type != compression.Gzip || c.Level != nil || c.Force {
 		return nil

@@ -112,8 +112,8 @@ func newWorker(ctx context.Context, s build.Settings, st *stores, hosts docker.R
 	return &worker{w, st}, nil
 }
 
-// gcPolicy keeps the cache within room: what can be made again cheaply goes first,
-// then what was used longest ago.
+// gcPolicy keeps the cache within limit. It evicts records that are cheap to rebuild
+// first, then the least recently used.
 func gcPolicy(limit int64) []client.PruneInfo {
 	return []client.PruneInfo{
 		{Filter: []string{"type==source.local,type==exec.cachemount,type==source.git.checkout"}, KeepDuration: 48 * time.Hour, MaxUsedSpace: limit / 2},
@@ -129,7 +129,7 @@ type service struct {
 	worker   *worker
 }
 
-// Close returns when the daemon knows which leases have ended.
+// Close waits for pending lease deletions to reach the daemon.
 func (c *service) Close() error {
 	defer c.worker.stores.leases.ending.Wait()
 	return c.Controller.Close()

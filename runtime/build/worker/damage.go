@@ -20,17 +20,15 @@ import (
 	"github.com/dhow-project/dhow/runtime/image/lend"
 )
 
-// The cache's databases name each other's records: one without the others is of
-// no use.
+// The cache's databases refer to each other's records, so they are useful only together.
 const (
 	recordsFile = "metadata_v2.db" // file systems and blobs
 	linksFile   = "cache.db"       // which step made them
 	historyFile = "history.db"
 )
 
-// resetIfCorrupt begins the cache anew when a part of it is lost or damaged, as a failing
-// disk or a hand may leave it: every build would fail. It tells whether there is
-// none now.
+// resetIfCorrupt deletes the cache if one of its databases is missing or corrupt,
+// because every build would fail. It reports whether the cache is now empty.
 func resetIfCorrupt(dir string) (fresh bool, err error) {
 	missing := 0
 	for _, name := range []string{recordsFile, linksFile, historyFile} {
@@ -60,8 +58,7 @@ func clearCache(dir string) error {
 	return err
 }
 
-// verifyDB reads a whole database. What is damaged in it shows as an error, a panic,
-// or a read outside the file.
+// verifyDB reads a whole database. Corruption shows as an error, a panic or a memory fault.
 func verifyDB(path string) (err error) {
 	if _, err := os.Stat(path); err != nil {
 		return err
@@ -98,7 +95,7 @@ func readAll(b *bolt.Bucket) error {
 	})
 }
 
-// deleteLeases lets go of all that the image store keeps for a cache that is no more.
+// deleteLeases releases everything that the image store holds for a deleted cache.
 func deleteLeases(ctx context.Context, m leases.Manager) error {
 	var errs []error
 	for _, ns := range []string{namespace, namespace + "_history"} { // BuildKit's name for the other one

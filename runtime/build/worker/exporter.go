@@ -52,7 +52,7 @@ func (w worker) Exporter(name string, sm *session.Manager) (exporter.Exporter, e
 	return storeExporter{image, w}, nil
 }
 
-// storeExporter gives images that are built to the daemon's store.
+// storeExporter exports built images to the daemon's image store.
 type storeExporter struct {
 	exporter.Exporter
 	worker worker
@@ -128,8 +128,7 @@ func (e *export) Export(ctx context.Context, src *exporter.Source, info exporter
 	return finish, finalize, desc, nil
 }
 
-// layers sees to it that the store has the layers of an image, and knows what
-// they were made from.
+// layers ensures that the store has an image's layers and knows their source snapshots.
 func (e *export) layers(ctx context.Context, refs []cache.ImmutableRef, sessionID string) error {
 	cfg := config.RefConfig{Compression: e.Config().Compression()}
 	for _, r := range refs {
@@ -165,8 +164,7 @@ func (e *export) name(ctx context.Context, target ocispec.Descriptor) error {
 	return nil
 }
 
-// refsOf are the file systems of an image, one for each platform. An image of
-// nothing has none.
+// refsOf returns an image's root file systems, one per platform. An empty image has none.
 func refsOf(src *exporter.Source) (refs []cache.ImmutableRef) {
 	if src.Ref != nil {
 		refs = append(refs, src.Ref)

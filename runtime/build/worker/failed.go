@@ -18,11 +18,11 @@ import (
 	"github.com/dhow-project/dhow/runtime/build"
 )
 
-// releaseTime is what BuildKit takes to let go of a failed step after it has told of it.
+// releaseTime is how long BuildKit holds a failed step after reporting it.
 const releaseTime = time.Second
 
-// afterFailure gives back the room of a build that has failed: perhaps it failed
-// for want of it. BuildKit itself would keep it for up to a minute.
+// afterFailure frees a failed build's disk space, because a full disk may be the
+// cause. BuildKit would hold it for up to a minute.
 func afterFailure(s build.Settings, w *worker) grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 		resp, err := next(ctx, req)
@@ -49,7 +49,7 @@ func afterFailure(s build.Settings, w *worker) grpc.UnaryServerInterceptor {
 	}
 }
 
-// diskFullError says in a word what layers of wrappings say of a full disk.
+// diskFullError replaces a deeply wrapped ENOSPC with a short message.
 type diskFullError struct {
 	error
 	dir string
@@ -61,7 +61,7 @@ func (e diskFullError) Error() string {
 
 func (e diskFullError) Unwrap() error { return e.error }
 
-// GRPCStatus keeps what it wraps from being told instead.
+// GRPCStatus keeps gRPC from sending the wrapped error's message instead.
 func (e diskFullError) GRPCStatus() *status.Status {
 	return status.New(codes.ResourceExhausted, e.Error())
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/dhow-project/dhow/runtime/image/lend"
 )
 
-// sharedName is the name of an unpacked layer for the daemon too: its chain ID.
-// BuildKit has names of its own for layers, because old daemons may have stored
-// some that nobody had checked. Here both check each layer against its digest
-// before they commit it, so that one copy serves both.
+// sharedName maps BuildKit's name for an unpacked layer to the daemon's, the chain
+// ID. BuildKit uses separate names because old daemons stored unverified layers.
+// Here both sides verify a layer's digest before committing it, so they can share
+// one copy.
 func sharedName(name string) string {
 	if chain, ok := snapshot.ParseLayerSnapshotID(name); ok {
 		return chain.String()
@@ -25,7 +25,7 @@ func sharedName(name string) string {
 	return name
 }
 
-// layers are the daemon's snapshots under common names.
+// layers exposes the daemon's snapshots under their shared names.
 type layers struct{ snapshots.Snapshotter }
 
 func (l layers) Stat(ctx context.Context, key string) (snapshots.Info, error) {
@@ -61,15 +61,14 @@ func (l layers) Remove(ctx context.Context, key string) error {
 	return l.Snapshotter.Remove(ctx, sharedName(key))
 }
 
-// layerLeases hold layers by their common names.
+// layerLeases holds layers by their shared names.
 type layerLeases struct {
 	leases.Manager
-	ending *sync.WaitGroup // deletions nobody waits for
+	ending *sync.WaitGroup // asynchronous deletions
 }
 
-// Delete does not wait for the disk: a lease that ends late holds a little
-// longer, and one that is left over ends with the next start. Who wants the room
-// at once says so.
+// Delete is asynchronous unless the caller asks otherwise. A late deletion only
+// holds content a little longer, and the next start deletes leftover leases.
 func (l layerLeases) Delete(ctx context.Context, lease leases.Lease, opts ...leases.DeleteOpt) error {
 	if len(opts) > 0 {
 		l.ending.Wait()

@@ -13,9 +13,9 @@ import (
 	"github.com/dhow-project/dhow/runtime/image/lend"
 )
 
-// removeOrphans removes the records of what the image store does not keep any more:
-// it may have been lost or begun anew. BuildKit would take it to be there. And it
-// ends the leases whose records are gone: a killed process may not have come to that.
+// removeOrphans deletes the cache records whose content the image store has lost,
+// because BuildKit would assume that it exists. It also deletes leases without a
+// record, which a killed process may leave.
 func removeOrphans(ctx context.Context, records *metadata.Store, m leases.Manager) error {
 	kept := map[string]bool{}
 	list, err := m.List(namespaces.WithNamespace(ctx, namespace), `labels."`+lend.Label+`"`)

@@ -13,9 +13,9 @@ import (
 	"github.com/dhow-project/dhow/runtime/build/classic"
 )
 
-// ensureCgroup returns a cgroup below parent that has these limits. Builds with the
-// same ones share it: its name is a part of what the cache knows of a step. It
-// goes when the program ends.
+// ensureCgroup returns a cgroup below parent with the given limits. Builds with
+// equal limits share it, because its name is part of a step's cache key. It is
+// removed when the builder exits.
 func ensureCgroup(root, parent string, l classic.Limits) (string, error) {
 	h := fnv.New32a()
 	fmt.Fprint(h, l)
@@ -30,7 +30,7 @@ func ensureCgroup(root, parent string, l classic.Limits) (string, error) {
 	return group, nil
 }
 
-// cgroupValue is what one file of a cgroup shall have; "" leaves it.
+// cgroupValue is the content for one cgroup file. "" leaves the file unchanged.
 type cgroupValue struct{ file, text string }
 
 func number(n int64) string {
@@ -75,7 +75,7 @@ func setCgroupV1(root, group string, l classic.Limits) error {
 	return write(above, []cgroupValue{{"cpuset.cpus", l.CPUs}, {"cpuset.mems", l.Nodes}})
 }
 
-// setCgroupV2 is for cgroup v2. What a group may limit, those above it have to hand down.
+// setCgroupV2 applies the limits. Every ancestor must enable the controllers first.
 func setCgroupV2(root, group string, l classic.Limits) error {
 	above := root
 	for part := range strings.SplitSeq(strings.Trim(group, "/"), "/") {

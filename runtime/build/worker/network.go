@@ -38,8 +38,8 @@ func networks(s build.Settings) map[pb.NetMode]network.Provider {
 	}
 }
 
-// sandboxIdleTime is how long the network of a step that has ended waits for the next
-// one: to make one takes as long as many a step.
+// sandboxIdleTime is how long a finished step's sandbox is kept for reuse. Creating
+// one takes as long as many steps do.
 const sandboxIdleTime = 2 * time.Second
 
 // provider asks the daemon for a sandbox in the default network. The daemon
@@ -74,7 +74,8 @@ func (p *provider) New(ctx context.Context, _ string, _ network.NamespaceOptions
 	return ns, nil
 }
 
-// take returns a free network, that one unless it is nil; nil when there is none.
+// take removes the given sandbox from the free list, or any if that is nil. It
+// returns nil if there is none.
 func (p *provider) take(that *sandbox) *sandbox {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -117,7 +118,7 @@ func (p *provider) ask(ctx context.Context, method, id string, out any) error {
 type sandbox struct {
 	provider          *provider
 	id, netNS, resolv string
-	changed           bool // the step could change it: nobody else gets it
+	changed           bool // the step may have modified it, so it is not reused
 }
 
 func (s *sandbox) Set(spec *specs.Spec) error {
@@ -165,5 +166,5 @@ func (s *sandbox) remove() error {
 	return err
 }
 
-// Sample is of no use: nobody reads it.
+// Sample implements network.Namespace. Nothing reads the samples.
 func (s *sandbox) Sample() (*types.NetworkSample, error) { return nil, nil } //nolint:nilnil // as the interface has it

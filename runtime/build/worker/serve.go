@@ -30,15 +30,15 @@ const tempDir = "tmp"
 // maxMessage is what BuildKit's clients may send: a context's list of files can be long.
 const maxMessage = 64 << 20
 
-// Serve is the program from its start to its end: when the daemon closes in, or
-// on a signal. front is the listening socket that the daemon hands over.
+// Serve runs the builder until the daemon closes in or a signal arrives. The daemon
+// passes in the listener.
 func Serve(in io.Reader, listener net.Listener) error {
 	var s build.Settings
 	lines := json.NewDecoder(in)
 	if err := lines.Decode(&s); err != nil {
 		return fmt.Errorf("read settings: %w", err)
 	}
-	debug.SetGCPercent(200) // the program lives for builds only: a twentieth of their time for 45 MB
+	debug.SetGCPercent(200) // saves 5% of build time for 45 MB, and only while the builder runs
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	ctx, end := context.WithCancel(ctx)
@@ -48,7 +48,7 @@ func Serve(in io.Reader, listener net.Listener) error {
 		_, _ = io.Copy(io.Discard, lines.Buffered()) // what follows the settings says nothing
 		_, _ = io.Copy(io.Discard, in)               // until the daemon ends
 	}()
-	// What is killed leaves mount points and half-written files: the next one removes them here.
+	// A killed builder leaves mount points and partial files here. Remove them.
 	temp := filepath.Join(s.DataDir, tempDir)
 	if err := errors.Join(os.RemoveAll(temp), os.Setenv("TMPDIR", temp)); err != nil {
 		return err
@@ -140,13 +140,13 @@ func (c *service) handler(clients *connListener, s build.Settings) http.Handler 
 	return mux
 }
 
-// connListener is a listener of connections that began as HTTP requests.
+// connListener accepts connections that were upgraded from HTTP requests.
 type connListener struct {
 	conns chan net.Conn
 	done  chan struct{}
 }
 
-// client returns one within this program.
+// client returns an in-process BuildKit client.
 func (c *connListener) client(ctx context.Context) (*client.Client, error) {
 	return client.New(ctx, "", client.WithContextDialer(func(context.Context, string) (net.Conn, error) {
 		here, there := net.Pipe()

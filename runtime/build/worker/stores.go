@@ -27,7 +27,7 @@ import (
 // namespace of the image store.
 const namespace = "dhow"
 
-// stores are the daemon's.
+// stores holds gRPC proxies for the daemon's stores.
 type stores struct {
 	conn    *grpc.ClientConn
 	content content.Store
