@@ -70,11 +70,8 @@ func writeArchive(w io.Writer, h *Header, persist func(io.Writer) error) error {
 	return z.Close()
 }
 
-// Inspect reads an archive to its end, checks it and returns its header.
-func Inspect(r io.Reader) (Header, error) { return InspectState(r, io.Discard) }
-
-// InspectState is Inspect that copies the state in the archive to w. After an
-// error, what was written is worth nothing.
+// InspectState verifies a whole archive, copies its state to w and returns its
+// header. After an error, discard what was written.
 func InspectState(r io.Reader, w io.Writer) (Header, error) {
 	h, err := readArchive(r, w)
 	if err != nil {

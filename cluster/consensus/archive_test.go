@@ -7,6 +7,7 @@ import (
 	"crypto/cipher"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -32,7 +33,7 @@ func TestSaveAndRestore(t *testing.T) {
 	if h.Cluster != "c1" || h.Index != lead.Indexes().Applied || h.Term == 0 || time.Since(h.Time) > time.Minute {
 		t.Errorf("header %+v", h)
 	}
-	if got, err := Inspect(bytes.NewReader(file.Bytes())); err != nil || got.SHA256 != h.SHA256 || !bytes.Equal(got.Extra["keys"], []byte{1, 2}) {
+	if got, err := InspectState(bytes.NewReader(file.Bytes()), io.Discard); err != nil || got.SHA256 != h.SHA256 || !bytes.Equal(got.Extra["keys"], []byte{1, 2}) {
 		t.Errorf("inspect: %+v, %v", got, err)
 	}
 	for range 5 {
@@ -150,7 +151,7 @@ func TestDamagedArchiveChangesNothing(t *testing.T) {
 		if _, err := l.Restore(t.Context(), bytes.NewReader(bad), nil); err == nil {
 			t.Fatalf("byte %d of %d was changed, and nobody noticed", at, len(whole))
 		}
-		if _, err := Inspect(bytes.NewReader(whole[:at])); err == nil {
+		if _, err := InspectState(bytes.NewReader(whole[:at]), io.Discard); err == nil {
 			t.Fatalf("cut off at %d of %d, and nobody noticed", at, len(whole))
 		}
 	}

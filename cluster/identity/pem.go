@@ -33,19 +33,6 @@ func Digest(c *x509.Certificate) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// RootDigests are the digests of the roots in a bundle.
-func RootDigests(rootsPEM []byte) ([]string, error) {
-	roots, err := parseRoots(rootsPEM)
-	if err != nil {
-		return nil, err
-	}
-	out := make([]string, len(roots))
-	for i, r := range roots {
-		out[i] = Digest(r)
-	}
-	return out, nil
-}
-
 // parseCerts reads a list of certificates and nothing else.
 func parseCerts(data []byte) ([]*x509.Certificate, error) {
 	if len(data) > maxBundle {

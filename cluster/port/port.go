@@ -170,10 +170,6 @@ func (p *Port) Drop(node string, protos ...string) {
 	}
 }
 
-// CloseIdle closes the HTTP connections that no request uses now: what is
-// dialed next shows the certificate of then. For a change of the own role.
-func (p *Port) CloseIdle() { p.transport.CloseIdleConnections() }
-
 // Close closes all connections, cancels the handlers' contexts and waits for them.
 func (p *Port) Close() error {
 	p.mu.Lock()

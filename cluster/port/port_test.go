@@ -190,7 +190,7 @@ func TestHTTPKeepsItsConnections(t *testing.T) {
 			t.Fatalf("%s, then %s, %v", first, again, err)
 		}
 	}
-	a.CloseIdle()
+	a.transport.CloseIdleConnections()
 	if again, err := get(t.Context(), a.HTTPClient("n2"), "http://n2/"); err != nil || again == first {
 		t.Fatalf("after CloseIdle: %s, %v", again, err)
 	}

@@ -287,7 +287,7 @@ func TestHalfOpenConnectionsAreBounded(t *testing.T) {
 		t.Errorf("another node is kept out: %v", err)
 	}
 	// All slots taken from many sources: others wait until the timeout frees one.
-	b.CloseIdle()
+	b.transport.CloseIdleConnections()
 	for i := range 4 {
 		flood(fmt.Sprintf("127.0.1.%d", i+1), 2)
 	}

@@ -27,7 +27,7 @@ func traffic(t *testing.T, nodes []*node) (stop func() int64) {
 			go func() {
 				defer wg.Done()
 				for ctx.Err() == nil {
-					from.CloseIdle()
+					from.transport.CloseIdleConnections()
 					got, err := get(ctx, from.HTTPClient(to.id), "http://"+to.id+"/")
 					if ctx.Err() != nil {
 						return

@@ -85,18 +85,6 @@ func (s *Snapshot) Tasks(stackName string) (out []*stack.Task) {
 
 type taskGroup = group[pair, slotKey, stack.Task]
 
-// CountTasks returns how many tasks a stack has, without looking at each.
-func (s *Snapshot) CountTasks(stackName string) (n int) {
-	s.tables.byService.from(pair{stackName, ""}, func(g *taskGroup) bool {
-		if g.key.a != stackName {
-			return false
-		}
-		n += g.tree.size
-		return true
-	})
-	return n
-}
-
 // EachTask calls f for each task, by stack, service, slot, ID, until it returns false.
 func (s *Snapshot) EachTask(f func(*stack.Task) bool) {
 	s.tables.byService.all(func(g *taskGroup) bool {
@@ -164,9 +152,6 @@ func (s *Snapshot) Volumes() []*Volume { return s.tables.volumes.byName.list() }
 
 // Volume returns a bound volume by its real name, or nil.
 func (s *Snapshot) Volume(name string) *Volume { return s.tables.volumes.byName.get(name) }
-
-// StackVolumes returns the bound volumes that a stack declared.
-func (s *Snapshot) StackVolumes(stackName string) []*Volume { return s.tables.volumes.of(stackName) }
 
 // Secrets returns all secrets.
 func (s *Snapshot) Secrets() []*Secret { return s.tables.secrets.byName.list() }

@@ -17,7 +17,6 @@ import (
 const (
 	DefaultDataDir = "/var/lib/dhow"
 	DefaultRunDir  = "/run/dhow"
-	DefaultGroup   = "dhow"
 )
 
 // Config configures a daemon.
@@ -25,7 +24,6 @@ type Config struct {
 	DataDir string // survives a reboot: state, containers, images, volumes
 	RunDir  string // sockets, bundles, namespaces: may be lost at a reboot
 	Socket  string // "": RunDir/dhow.sock
-	Group   string // owns the socket; root if the group does not exist
 
 	Shim           string            // path of dhow-shim; "": beside this program, then PATH
 	Runtimes       map[string]string // OCI runtimes by name: path

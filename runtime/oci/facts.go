@@ -25,7 +25,6 @@ type Facts struct {
 	BlkioWeight bool
 	CPURealtime bool
 	OOMDisable  bool
-	HugePages   bool
 
 	AppArmor        bool
 	AppArmorProfile string // loaded default profile; "" for none

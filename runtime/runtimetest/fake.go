@@ -58,16 +58,6 @@ func NewFake() *Fake {
 	}
 }
 
-// AddImage makes an image known; from then on images that are not known are missing.
-func (f *Fake) AddImage(ref string, img runtime.Image) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.images == nil {
-		f.images = map[string]runtime.Image{}
-	}
-	f.images[ref] = img
-}
-
 // FailStart makes every start of the named container fail with err; nil ends that.
 func (f *Fake) FailStart(name string, err error) {
 	f.mu.Lock()

@@ -91,20 +91,6 @@ func (p *Project) Images() []string {
 	return out
 }
 
-// Hashes are "NAME HASH" lines, of the services named or of all.
-func (p *Project) Hashes(names ...string) []string {
-	if len(names) == 0 {
-		names = p.Services()
-	}
-	var out []string
-	for _, name := range names {
-		if h := p.Stack.ServiceHash(name); h != "" {
-			out = append(out, name+" "+h)
-		}
-	}
-	return out
-}
-
 // Volumes are the keys of the volumes that the files define, sorted.
 func (p *Project) Volumes() []string { return slices.Sorted(maps.Keys(p.model.Volumes)) }
 
