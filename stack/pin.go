@@ -41,11 +41,24 @@ func RegistryOf(image string) string {
 		return ""
 	}
 	host, _, ok := strings.Cut(image, "/")
-	switch {
-	case !ok, !strings.ContainsAny(host, ".:") && host != "localhost" && strings.ToLower(host) == host:
-		return "docker.io"
-	case host == "index.docker.io", host == "registry-1.docker.io":
-		return "docker.io"
+	if !ok || !strings.ContainsAny(host, ".:") && host != "localhost" && strings.ToLower(host) == host {
+		return DefaultRegistry
+	}
+	return RegistryHost(host)
+}
+
+// DefaultRegistry is the registry of an image whose name has no host.
+const DefaultRegistry = "docker.io"
+
+// RegistryHost returns the canonical host of a registry address. It drops a scheme
+// and a path, and maps the default registry's aliases to DefaultRegistry.
+func RegistryHost(address string) string {
+	if _, rest, ok := strings.Cut(address, "://"); ok {
+		address = rest
+	}
+	host, _, _ := strings.Cut(address, "/")
+	if host == "index."+DefaultRegistry || host == "registry-1."+DefaultRegistry {
+		return DefaultRegistry
 	}
 	return host
 }

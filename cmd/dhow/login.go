@@ -44,14 +44,9 @@ credential helper that the file names.`,
 // registryArg is the host that people mean by an address.
 func registryArg(args []string) string {
 	if len(args) == 0 || args[0] == "" {
-		return "docker.io"
+		return stack.DefaultRegistry
 	}
-	host := strings.TrimPrefix(strings.TrimPrefix(args[0], "https://"), "http://")
-	host, _, _ = strings.Cut(host, "/")
-	if host == "index.docker.io" || host == "registry-1.docker.io" {
-		return "docker.io"
-	}
-	return host
+	return stack.RegistryHost(args[0])
 }
 
 func (a *app) login(ctx context.Context, host string, f loginFlags) error {

@@ -103,7 +103,7 @@ func fault(data []byte, err error) error {
 
 // keyOf is a registry's host in config.json.
 func keyOf(host string) string {
-	if host == "docker.io" || host == "registry-1.docker.io" || host == "index.docker.io" {
+	if stack.RegistryHost(host) == stack.DefaultRegistry {
 		return hubKey
 	}
 	return host

@@ -21,10 +21,11 @@ import (
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 
 	"github.com/dhow-project/dhow/runtime"
+	"github.com/dhow-project/dhow/stack"
 )
 
 const (
-	hubName     = "docker.io"
+	hubName     = stack.DefaultRegistry
 	hubHost     = "registry-1.docker.io"
 	dialTimeout = 10 * time.Second
 	stallTime   = time.Minute // without a byte, before a connection counts as lost

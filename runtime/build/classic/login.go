@@ -8,6 +8,8 @@ import (
 
 	"github.com/moby/buildkit/session/auth"
 	"google.golang.org/grpc"
+
+	"github.com/dhow-project/dhow/stack"
 )
 
 // registryLogins answers BuildKit with the logins that came with the request. It
@@ -34,23 +36,9 @@ func readLogins(header string) *registryLogins {
 		return l
 	}
 	for key, one := range all {
-		l.byHost[hostOf(key)] = one
+		l.byHost[stack.RegistryHost(key)] = one
 	}
 	return l
-}
-
-// hostOf returns the registry that a key of docker's settings means.
-func hostOf(key string) string {
-	_, rest, ok := strings.Cut(key, "://")
-	if !ok {
-		rest = key
-	}
-	host, _, _ := strings.Cut(rest, "/")
-	switch host {
-	case "index.docker.io", "registry-1.docker.io":
-		return "docker.io"
-	}
-	return host
 }
 
 // Register offers them in a session.
@@ -58,7 +46,7 @@ func (l *registryLogins) Register(s *grpc.Server) { auth.RegisterAuthServer(s, l
 
 // Credentials are empty for a registry without a login.
 func (l *registryLogins) Credentials(_ context.Context, req *auth.CredentialsRequest) (*auth.CredentialsResponse, error) {
-	one := l.byHost[hostOf(req.Host)]
+	one := l.byHost[stack.RegistryHost(req.Host)]
 	if one.IdentityToken != "" {
 		return &auth.CredentialsResponse{Secret: one.IdentityToken}, nil
 	}
