@@ -3,6 +3,8 @@ package api
 import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/dhow-project/dhow/stack"
 )
 
 // Headers of answers that come from the cluster's state, and of requests to one node.
@@ -57,22 +59,10 @@ type NodeRef struct {
 }
 
 // Location is the answer of GET /dhow/v1/locate: where a container is.
-type Location struct {
-	Node      string `json:"node"`                // ID
-	Container string `json:"container,omitempty"` // ID
-	Name      string `json:"name,omitempty"`
-	Task      string `json:"task,omitempty"` // ID
-}
+type Location = stack.Location
 
 // Peer is one node of the cluster, as any other knows it.
-type Peer struct {
-	ID       string `json:"id"`
-	Hostname string `json:"hostname"`
-	Addr     string `json:"addr,omitempty"` // host:port of its cluster port
-	Role     string `json:"role,omitempty"`
-	Down     bool   `json:"down,omitempty"`
-	Self     bool   `json:"self,omitempty"` // the node that answers
-}
+type Peer = stack.Peer
 
 // SnapshotInfo is the answer of POST /dhow/v1/swarm/snapshot/inspect.
 type SnapshotInfo struct {

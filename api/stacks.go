@@ -30,16 +30,16 @@ type ApplyResponse struct {
 }
 
 // Action is what ControlRequest asks for.
-type Action string
+type Action = stack.Action
 
 // The actions on services of a stack.
 const (
-	ActionStart   Action = "start"
-	ActionStop    Action = "stop"
-	ActionRestart Action = "restart"
-	ActionPause   Action = "pause"
-	ActionUnpause Action = "unpause"
-	ActionRemove  Action = "rm" // containers of services of which nothing runs
+	ActionStart   = stack.ActionStart
+	ActionStop    = stack.ActionStop
+	ActionRestart = stack.ActionRestart
+	ActionPause   = stack.ActionPause
+	ActionUnpause = stack.ActionUnpause
+	ActionRemove  = stack.ActionRemove // containers of services of which nothing runs
 )
 
 // ControlRequest is the body of POST /dhow/v1/stacks/{name}/control.
@@ -62,19 +62,7 @@ type ScaleRequest struct {
 }
 
 // StackStatus is a stack, what is wanted of it and what was observed.
-type StackStatus struct {
-	Stack    stack.Stack     `json:"stack,omitzero"` // as last applied, without the content of secrets and configs; a watch leaves it out when it is as in the line before
-	Services []ServiceStatus `json:"services"`       // sorted by name
-	Tasks    []stack.Task    `json:"tasks"`          // sorted by service and slot
-	Removing bool            `json:"removing,omitempty"`
-	Revision uint64          `json:"revision,omitempty"` // the last one of its history; 0: not known
-	Index    uint64          `json:"index"`              // of the last change to any of this, or to a node
-	Created  int64           `json:"created"`            // Unix nanoseconds
-	Updated  int64           `json:"updated"`            // of the last apply, Unix nanoseconds
-
-	Several bool                 `json:"several,omitempty"` // the cluster has more than one node
-	Nodes   map[string]StackNode `json:"nodes,omitempty"`   // those that tasks are on, by ID; empty for one node alone
-}
+type StackStatus = stack.Status
 
 // WatchEnd is the last line of a watch that cannot go on, as when no manager
 // leads any more. The answer is cut off after it.
@@ -83,31 +71,7 @@ type WatchEnd struct {
 }
 
 // StackNode is a node that tasks of a stack are on.
-type StackNode struct {
-	Hostname string `json:"hostname"`
-	Down     bool   `json:"down,omitempty"`
-}
+type StackNode = stack.TaskNode
 
 // ServiceStatus sums up the tasks of one service.
-type ServiceStatus struct {
-	Name      string        `json:"name"`
-	Mode      stack.Mode    `json:"mode,omitempty"`
-	Image     string        `json:"image,omitempty"`
-	Desired   stack.Desired `json:"desired"`          // run, stop, pause, remove
-	Wanted    int           `json:"wanted"`           // tasks that should exist
-	Running   int           `json:"running"`          // of the current version
-	Healthy   int           `json:"healthy"`          // running, and healthy or without a health check
-	Completed int           `json:"completed"`        // ended with exit code 0 and not to be restarted
-	Failed    int           `json:"failed"`           // ended otherwise, or cannot be started
-	Updated   int           `json:"updated"`          // tasks of the current version
-	Moving    int           `json:"moving,omitempty"` // tasks that have to leave their node, which is drained or fits no more
-	Version   uint64        `json:"version"`
-	Hash      string        `json:"hash"`
-	Ready     bool          `json:"ready"`             // all wanted tasks are of the current version and healthy, or completed
-	Message   string        `json:"message,omitempty"` // what it waits for, or why it failed
-
-	Update *stack.UpdateStatus `json:"update,omitempty"` // of the last update; nil: there has been none
-
-	Addresses []stack.TaskAddress `json:"addresses,omitempty"` // virtual ones, by network
-	Ports     []uint16            `json:"ports,omitempty"`     // host ports chosen for its ingress ports that name none, in their order; 0: none yet
-}
+type ServiceStatus = stack.ServiceStatus

@@ -29,7 +29,15 @@ type Papers struct {
 	Roots       []byte     `json:"roots"`       // PEM
 	Gossip      [][]byte   `json:"gossip"`      // keys, the one in use first
 	Seal        []byte     `json:"seal,omitempty"`
-	Managers    []Peer     `json:"managers"`
+	Managers    []Contact  `json:"managers"`
+}
+
+// Contact is a stack.Peer in the encoding of the join protocol, which uses other
+// JSON keys than the API and includes the gossip address.
+type Contact struct {
+	ID, Hostname, Addr, Gossip, Role string
+	Down                             bool
+	Self                             bool `json:"-"`
 }
 
 // Admit makes a machine that shows a join token a node of this cluster. One that
@@ -213,20 +221,20 @@ func (m *Manager) Depart(ctx context.Context, node string) error {
 }
 
 // managers are the nodes that have a part in consensus.
-func (m *Manager) managers() []Peer {
+func (m *Manager) managers() []Contact {
 	snap := m.store.Snapshot()
-	var out []Peer
+	var out []Contact
 	for _, v := range m.raft.Members() {
 		if n := snap.Node(v.ID); n != nil {
-			out = append(out, peer(n))
+			out = append(out, Contact(peer(n)))
 		}
 	}
 	return out
 }
 
 // Peers are all nodes but this one, by ID.
-func (m *Manager) Peers() []Peer {
-	var out []Peer
+func (m *Manager) Peers() []stack.Peer {
+	var out []stack.Peer
 	for _, n := range m.store.Snapshot().Nodes() {
 		if n.ID != m.node {
 			out = append(out, peer(n))
@@ -235,6 +243,6 @@ func (m *Manager) Peers() []Peer {
 	return out
 }
 
-func peer(n *stack.Node) Peer {
-	return Peer{ID: n.ID, Hostname: n.Hostname, Addr: n.Addr, Gossip: n.Gossip, Role: n.Role, Down: n.Down}
+func peer(n *stack.Node) stack.Peer {
+	return stack.Peer{ID: n.ID, Hostname: n.Hostname, Addr: n.Addr, Gossip: n.Gossip, Role: string(n.Role), Down: n.Down}
 }

@@ -26,7 +26,7 @@ func TestUpTwiceChangesNothing(t *testing.T) {
 	}
 	s.Services["web"] = svc("web", "web:2", 3)
 	w.up(s)
-	w.until("web is of the new version", func(st cluster.StackStatus) bool { return ready(st) && service(st, "web").Image == "web:2" })
+	w.until("web is of the new version", func(st stack.Status) bool { return ready(st) && service(st, "web").Image == "web:2" })
 	after := w.ids()
 	if before["shop-db-1"] != after["shop-db-1"] {
 		t.Error("db was touched")
@@ -49,7 +49,7 @@ func TestRestartOfTheDaemonTouchesNothing(t *testing.T) {
 	if err := w.engine.Exit("shop-web-2", 3); err != nil {
 		t.Fatal(err)
 	}
-	w.until("failure is seen", func(st cluster.StackStatus) bool { return service(st, "web").Failed == 1 })
+	w.until("failure is seen", func(st stack.Status) bool { return service(st, "web").Failed == 1 })
 	after := w.ids()
 	for name, id := range before {
 		if after[name] != id {
@@ -67,20 +67,20 @@ func TestDependenciesGateStartAndStop(t *testing.T) {
 	s := shop(withHealth(svc("db", "db:1", 1)), migrate,
 		svc("web", "web:1", 2, stack.Dependency{Service: "db", Condition: stack.Healthy}, stack.Dependency{Service: "migrate", Condition: stack.Completed}))
 	w.up(s)
-	st := w.until("db runs", func(st cluster.StackStatus) bool { return service(st, "db").Running == 1 })
+	st := w.until("db runs", func(st stack.Status) bool { return service(st, "db").Running == 1 })
 	if m := service(st, "web").Message; m != "waits for db to be healthy" {
 		t.Errorf("web says %q", m)
 	}
 	must(t, w.engine.SetHealth("shop-db-1", "healthy"))
-	w.until("migrate runs", func(st cluster.StackStatus) bool { return service(st, "migrate").Running == 1 })
+	w.until("migrate runs", func(st stack.Status) bool { return service(st, "migrate").Running == 1 })
 	must(t, w.engine.Exit("shop-migrate-1", 0))
-	w.until("web runs", func(st cluster.StackStatus) bool { return ready(st) && service(st, "web").Running == 2 })
+	w.until("web runs", func(st stack.Status) bool { return ready(st) && service(st, "web").Running == 2 })
 
 	var order []string
 	ctx, cancel := context.WithCancel(context.Background())
 	events := w.engine.Bus.Subscribe(ctx, time.Time{}, time.Time{})
 	must(t, w.m.RemoveStack(context.Background(), "shop", cluster.RemoveOptions{}))
-	w.until("the stack is gone", func(st cluster.StackStatus) bool { return st.Stack.Name == "" })
+	w.until("the stack is gone", func(st stack.Status) bool { return st.Stack.Name == "" })
 	cancel()
 	for e := range events {
 		if e.Action == "destroy" {
@@ -101,9 +101,9 @@ func TestDependenciesGateStartAndStop(t *testing.T) {
 func TestAFailedDependencyIsNamed(t *testing.T) {
 	w := newWorld(t)
 	w.up(shop(svc("db", "db:1", 1), svc("web", "web:1", 1, stack.Dependency{Service: "db", Condition: stack.Completed})))
-	w.until("db runs", func(st cluster.StackStatus) bool { return service(st, "db").Running == 1 })
+	w.until("db runs", func(st stack.Status) bool { return service(st, "db").Running == 1 })
 	must(t, w.engine.Exit("shop-db-1", 1))
-	st := w.until("web failed", func(st cluster.StackStatus) bool { return service(st, "web").Failed == 1 })
+	st := w.until("web failed", func(st stack.Status) bool { return service(st, "web").Failed == 1 })
 	if m := service(st, "web").Message; m != "depends on db, which failed: exit code 1" {
 		t.Errorf("web says %q", m)
 	}
@@ -112,9 +112,9 @@ func TestAFailedDependencyIsNamed(t *testing.T) {
 	if p.Empty() {
 		t.Error("apply with a failed service: nothing to do")
 	}
-	w.until("db runs again", func(st cluster.StackStatus) bool { return service(st, "db").Running == 1 })
+	w.until("db runs again", func(st stack.Status) bool { return service(st, "db").Running == 1 })
 	must(t, w.engine.Exit("shop-db-1", 0))
-	w.until("web runs", func(st cluster.StackStatus) bool { return service(st, "web").Running == 1 })
+	w.until("web runs", func(st stack.Status) bool { return service(st, "web").Running == 1 })
 }
 
 func TestACompletedOneShotRunsAgainOnlyWhenAsked(t *testing.T) {
@@ -122,20 +122,20 @@ func TestACompletedOneShotRunsAgainOnlyWhenAsked(t *testing.T) {
 	job := svc("job", "job:1", 1)
 	job.Container.Command = []string{"true"}
 	w.up(shop(job))
-	w.until("done", func(st cluster.StackStatus) bool { return service(st, "job").Completed == 1 && ready(st) })
+	w.until("done", func(st stack.Status) bool { return service(st, "job").Completed == 1 && ready(st) })
 	first := w.ids()["shop-job-1"]
 	if p := w.up(shop(job)); !p.Empty() {
 		t.Errorf("apply after completion: %s", p)
 	}
-	w.control(cluster.Start)
-	st := w.until("done again", func(st cluster.StackStatus) bool { return ready(st) && st.Tasks[0].Status.Restarts == 1 })
+	w.control(stack.ActionStart)
+	st := w.until("done again", func(st stack.Status) bool { return ready(st) && st.Tasks[0].Status.Restarts == 1 })
 	second := w.ids()["shop-job-1"]
 	if first == second || strings.Fields(first)[0] != strings.Fields(second)[0] {
 		t.Errorf("started again: %s, then %s (%+v)", first, second, st.Tasks)
 	}
 	job.Container.Env = []string{"A=1"}
 	w.up(shop(job))
-	w.until("done with the new spec", func(st cluster.StackStatus) bool {
+	w.until("done with the new spec", func(st stack.Status) bool {
 		return ready(st) && strings.Fields(w.ids()["shop-job-1"] + " ?")[0] != strings.Fields(first)[0]
 	})
 }
@@ -146,43 +146,43 @@ func TestStopStartRestartPause(t *testing.T) {
 	w.up(s)
 	w.until("all run", ready)
 	first := w.ids()
-	w.control(cluster.Stop)
-	w.until("stopped", func(st cluster.StackStatus) bool {
+	w.control(stack.ActionStop)
+	w.until("stopped", func(st stack.Status) bool {
 		return strings.Count(w.engine.String(), " exited ") == 3 && settledStop(st)
 	})
-	w.control(cluster.Start, "web") // and db, which it needs
+	w.control(stack.ActionStart, "web") // and db, which it needs
 	w.until("run again", ready)
 	second := w.ids()
-	w.control(cluster.Restart, "db") // and web, which asks for it
-	w.until("restarted", func(st cluster.StackStatus) bool {
+	w.control(stack.ActionRestart, "db") // and web, which asks for it
+	w.until("restarted", func(st stack.Status) bool {
 		now := w.ids()
 		return ready(st) && now["shop-db-1"] != second["shop-db-1"] && now["shop-web-1"] != second["shop-web-1"] && now["shop-web-2"] != second["shop-web-2"]
 	})
-	w.control(cluster.Pause, "web")
-	w.until("paused", func(cluster.StackStatus) bool { return strings.Count(w.engine.String(), " paused ") == 2 })
-	w.control(cluster.Unpause, "web")
-	w.until("unpaused", func(st cluster.StackStatus) bool {
+	w.control(stack.ActionPause, "web")
+	w.until("paused", func(stack.Status) bool { return strings.Count(w.engine.String(), " paused ") == 2 })
+	w.control(stack.ActionUnpause, "web")
+	w.until("unpaused", func(st stack.Status) bool {
 		return ready(st) && strings.Count(w.engine.String(), " paused ") == 0
 	})
 	must(t, w.engine.Pause(context.Background(), "shop-db-1")) // by hand: left alone
-	w.until("pause is seen", func(st cluster.StackStatus) bool { return st.Tasks[0].Status.Paused })
+	w.until("pause is seen", func(st stack.Status) bool { return st.Tasks[0].Status.Paused })
 	must(t, w.engine.Unpause(context.Background(), "shop-db-1"))
-	w.control(cluster.Stop, "web")
-	w.until("web stopped", func(st cluster.StackStatus) bool {
+	w.control(stack.ActionStop, "web")
+	w.until("web stopped", func(st stack.Status) bool {
 		return strings.Count(w.engine.String(), " exited ") == 2 && settledStop(st)
 	})
-	w.control(cluster.Remove)
-	w.until("web's containers are gone, db's stays", func(cluster.StackStatus) bool { return len(w.ids()) == 1 })
+	w.control(stack.ActionRemove)
+	w.until("web's containers are gone, db's stays", func(stack.Status) bool { return len(w.ids()) == 1 })
 	if p := w.up(s); p.Empty() {
 		t.Error("apply after rm: nothing to do")
 	}
-	w.until("all run", func(st cluster.StackStatus) bool { return ready(st) && len(w.ids()) == 3 })
+	w.until("all run", func(st stack.Status) bool { return ready(st) && len(w.ids()) == 3 })
 	if now := w.ids(); strings.Fields(now["shop-db-1"])[0] != strings.Fields(first["shop-db-1"])[0] {
 		t.Error("db was recreated on the way")
 	}
 }
 
-func settledStop(st cluster.StackStatus) bool {
+func settledStop(st stack.Status) bool {
 	for _, t := range st.Tasks {
 		if t.Desired == stack.DesiredStop && (t.Status.Followed != stack.DesiredStop || t.Status.State != stack.TaskReady) {
 			return false
@@ -198,11 +198,11 @@ func TestByHand(t *testing.T) {
 	w.until("all run", ready)
 	ctx := context.Background()
 	must(t, w.engine.Remove(ctx, "shop-web-1", runtime.RemoveOptions{Force: true}))
-	w.until("made again", func(st cluster.StackStatus) bool { return ready(st) && len(w.ids()) == 2 })
+	w.until("made again", func(st stack.Status) bool { return ready(st) && len(w.ids()) == 2 })
 	must(t, w.engine.Stop(ctx, "shop-web-2", "", nil))
-	w.until("the stop is seen", func(st cluster.StackStatus) bool { return service(st, "web").Message == stack.StoppedByHand })
+	w.until("the stop is seen", func(st stack.Status) bool { return service(st, "web").Message == stack.StoppedByHand })
 	must(t, w.engine.Remove(ctx, "shop-web-1", runtime.RemoveOptions{Force: true})) // gives the agent something to do
-	w.until("the other one runs", func(st cluster.StackStatus) bool { return service(st, "web").Running == 1 && len(w.ids()) == 2 })
+	w.until("the other one runs", func(st stack.Status) bool { return service(st, "web").Running == 1 && len(w.ids()) == 2 })
 	if !strings.Contains(w.engine.String(), "shop-web-2 exited") {
 		t.Errorf("what a person stopped was started:\n%s", w.engine)
 	}
@@ -217,7 +217,7 @@ func TestScaleRemovesHighestAndOrphansGo(t *testing.T) {
 	w.until("all run", ready)
 	before := w.ids()
 	must(t, w.m.Scale(context.Background(), "shop", map[string]int{"web": 2}))
-	w.until("two are left", func(st cluster.StackStatus) bool { return len(w.ids()) == 2 && len(st.Tasks) == 2 })
+	w.until("two are left", func(st stack.Status) bool { return len(w.ids()) == 2 && len(st.Tasks) == 2 })
 	if now := w.ids(); now["shop-web-1"] != before["shop-web-1"] || now["shop-web-2"] != before["shop-web-2"] {
 		t.Errorf("the wrong ones went: %v", now)
 	}
@@ -230,7 +230,7 @@ func TestScaleRemovesHighestAndOrphansGo(t *testing.T) {
 		}
 	}
 	w.start()
-	w.until("the stray container goes", func(cluster.StackStatus) bool { return w.ids()["stray"] == "" })
+	w.until("the stray container goes", func(stack.Status) bool { return w.ids()["stray"] == "" })
 	if w.ids()["foreign"] == "" {
 		t.Error("a container of another cluster was removed")
 	}
@@ -272,11 +272,11 @@ func TestWishesThatCannotBeMet(t *testing.T) {
 func TestAWishTakenBackWaitsForNothing(t *testing.T) {
 	w := newWorld(t)
 	w.up(shop(svc("web", endless, 3)))
-	w.until("the image is pulled", func(st cluster.StackStatus) bool {
+	w.until("the image is pulled", func(st stack.Status) bool {
 		return strings.HasPrefix(service(st, "web").Message, "pulls ")
 	})
 	must(t, w.m.RemoveStack(context.Background(), "shop", cluster.RemoveOptions{}))
-	w.until("the stack is gone", func(st cluster.StackStatus) bool { return st.Stack.Name == "" })
+	w.until("the stack is gone", func(st stack.Status) bool { return st.Stack.Name == "" })
 }
 
 func TestNetworkIsReplacedWhenNobodyUsesIt(t *testing.T) {
@@ -287,7 +287,7 @@ func TestNetworkIsReplacedWhenNobodyUsesIt(t *testing.T) {
 	old, _ := w.m.Network("shop_default")
 	s.Networks["default"] = stack.Network{Name: "shop_default", Key: "default", Internal: true}
 	w.up(s)
-	w.until("all run in the new network", func(st cluster.StackStatus) bool {
+	w.until("all run in the new network", func(st stack.Status) bool {
 		n, _ := w.m.Network("shop_default")
 		return ready(st) && n.Internal && n.ID != old.ID
 	})
@@ -297,7 +297,7 @@ func TestErrorsAreTold(t *testing.T) {
 	w := newWorld(t)
 	s := shop(svc("web", "nosuch:1", 1))
 	w.up(s)
-	st := w.until("failed", func(st cluster.StackStatus) bool { return service(st, "web").Failed == 1 })
+	st := w.until("failed", func(st stack.Status) bool { return service(st, "web").Failed == 1 })
 	if m := service(st, "web").Message; !strings.Contains(m, "nosuch:1") {
 		t.Errorf("message %q", m)
 	}
@@ -308,13 +308,13 @@ func TestErrorsAreTold(t *testing.T) {
 	big.Container.Resources.ReservedMemory = 2 << 30
 	s.Services["big"] = big
 	w.up(s)
-	st = w.until("refused", func(st cluster.StackStatus) bool { return service(st, "big").Message != "" })
+	st = w.until("refused", func(st stack.Status) bool { return service(st, "big").Message != "" })
 	if m := service(st, "big").Message; m != "big.1: no node fits: 1 lacks memory (want 2GiB)" {
 		t.Errorf("message %q", m)
 	}
 
 	ctx := context.Background()
-	if err := w.m.Control(ctx, "shop", cluster.Start, cluster.ControlOptions{Services: []string{"nope"}}); !errors.Is(err, runtime.ErrNotFound) {
+	if err := w.m.Control(ctx, "shop", stack.ActionStart, cluster.ControlOptions{Services: []string{"nope"}}); !errors.Is(err, runtime.ErrNotFound) {
 		t.Errorf("start of an unknown service: %v", err)
 	}
 	if err := w.m.RemoveStack(ctx, "nope", cluster.RemoveOptions{}); !errors.Is(err, runtime.ErrNotFound) {
@@ -332,7 +332,7 @@ func TestSharedNamespaceFollowsItsContainer(t *testing.T) {
 	w.up(shop(svc("web", "web:1", 1), side))
 	w.until("all run", ready)
 	must(t, w.engine.Remove(context.Background(), "shop-web-1", runtime.RemoveOptions{Force: true}))
-	w.until("side joins the new container", func(st cluster.StackStatus) bool {
+	w.until("side joins the new container", func(st stack.Status) bool {
 		web, err := w.engine.Inspect(context.Background(), "shop-web-1")
 		s, err2 := w.engine.Inspect(context.Background(), "shop-side-1")
 		return err == nil && err2 == nil && s.Spec.NetworkMode == "container:"+web.ID && ready(st)
@@ -350,7 +350,7 @@ func TestSecretsReachTheEngineAndTheirChangeRecreatesUsers(t *testing.T) {
 	before := w.ids()
 	s.Secrets["pw"] = stack.Secret{Name: "shop_pw", Key: "pw", Data: []byte("two")}
 	w.up(s)
-	w.until("web has the new secret", func(st cluster.StackStatus) bool {
+	w.until("web has the new secret", func(st stack.Status) bool {
 		c, err := w.engine.Inspect(context.Background(), "shop-web-1")
 		return ready(st) && err == nil && string(c.Spec.Secrets[0].Data) == "two"
 	})
@@ -369,7 +369,7 @@ func TestANewerImageOfTheSameNameIsAChange(t *testing.T) {
 	if _, ok := p.Step(plan.Service, "web", plan.Recreate); !ok {
 		t.Errorf("plan: %s", p)
 	}
-	w.until("runs the newer image", func(st cluster.StackStatus) bool {
+	w.until("runs the newer image", func(st stack.Status) bool {
 		c, err := w.engine.Inspect(context.Background(), "shop-web-1")
 		return ready(st) && err == nil && c.Spec.ImageID == "sha256:newer"
 	})
@@ -380,7 +380,7 @@ func TestSixtyReplicasCostLittle(t *testing.T) {
 	index := w.m.Index()
 	start := time.Now()
 	w.up(shop(svc("web", "web:1", 60)))
-	w.until("all run", func(st cluster.StackStatus) bool { return service(st, "web").Running == 60 })
+	w.until("all run", func(st stack.Status) bool { return service(st, "web").Running == 60 })
 	took := time.Since(start)
 	w.mu.Lock()
 	defer w.mu.Unlock()

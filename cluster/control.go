@@ -69,7 +69,7 @@ func choose(snap *state.Snapshot, stackName string, names []string) ([]*state.Se
 }
 
 // Control does act to services of a stack. It returns when the wish is stored.
-func (m *Manager) Control(ctx context.Context, stackName string, act Action, opt ControlOptions) error {
+func (m *Manager) Control(ctx context.Context, stackName string, act stack.Action, opt ControlOptions) error {
 	if err := m.turn(ctx); err != nil {
 		return fmt.Errorf("%s stack %s: %w", act, stackName, err)
 	}
@@ -102,26 +102,26 @@ type controller struct {
 	changes []state.Change
 }
 
-func (c *controller) do(sv *state.Service, act Action) error {
+func (c *controller) do(sv *state.Service, act stack.Action) error {
 	if sv.Removing {
 		return nil
 	}
 	switch act {
-	case Start:
+	case stack.ActionStart:
 		c.start(sv, true)
-	case Stop:
+	case stack.ActionStop:
 		c.wish(sv, stack.DesiredStop)
-	case Restart:
+	case stack.ActionRestart:
 		c.restart(sv)
-	case Pause:
+	case stack.ActionPause:
 		if sv.Desired == stack.DesiredRun {
 			c.wish(sv, stack.DesiredPause)
 		}
-	case Unpause:
+	case stack.ActionUnpause:
 		if sv.Desired == stack.DesiredPause {
 			c.wish(sv, stack.DesiredRun)
 		}
-	case Remove:
+	case stack.ActionRemove:
 		if !c.anyUp(sv) {
 			c.wish(sv, stack.DesiredRemove)
 		}

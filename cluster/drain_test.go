@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/runtime"
+	"github.com/dhow-project/dhow/stack"
 )
 
 // A container gets no new requests from before it is told to go.
@@ -18,7 +18,7 @@ func TestAContainerThatGoesIsWithdrawnFirst(t *testing.T) {
 	w.up(shop(svc("web", "web:1", 2)))
 	w.until("both run", ready)
 	must(t, w.m.Scale(context.Background(), "shop", map[string]int{"web": 1}))
-	w.until("the second is withdrawn, and runs", func(cluster.StackStatus) bool {
+	w.until("the second is withdrawn, and runs", func(stack.Status) bool {
 		c, err := w.engine.Inspect(context.Background(), "shop-web-2")
 		return err == nil && c.State.Status == runtime.Running && !w.engine.Serves("shop-web-2")
 	})
@@ -26,5 +26,5 @@ func TestAContainerThatGoesIsWithdrawnFirst(t *testing.T) {
 		t.Error("the one that stays was withdrawn too")
 	}
 	must(t, w.m.Scale(context.Background(), "shop", map[string]int{"web": 2}))
-	w.until("it serves again", func(cluster.StackStatus) bool { return w.engine.Serves("shop-web-2") })
+	w.until("it serves again", func(stack.Status) bool { return w.engine.Serves("shop-web-2") })
 }

@@ -37,7 +37,7 @@ func TestANetworkWithGuestsIsNotMadeAgain(t *testing.T) {
 	must(t, w.m.LeaveNetwork(t.Context(), w.m.NodeID(), "c1", "shop_default"))
 	_, _, err = w.m.ApplyStack(t.Context(), subnetted("10.81.0.0/24", svc("web", "web:1", 1)), plan.Options{}, false)
 	must(t, err)
-	w.until("the other network", func(st cluster.StackStatus) bool {
+	w.until("the other network", func(st stack.Status) bool {
 		return ready(st) && network(t, w.m, "shop_default").Subnets[0].CIDR == "10.81.0.0/24"
 	})
 }
@@ -56,7 +56,7 @@ func TestANetworkWithGuestsOutlivesItsStack(t *testing.T) {
 	down := func() {
 		t.Helper()
 		must(t, w.m.RemoveStack(t.Context(), "shop", cluster.RemoveOptions{}))
-		w.until("the stack is gone", func(cluster.StackStatus) bool {
+		w.until("the stack is gone", func(stack.Status) bool {
 			_, err := w.m.Stack("shop")
 			return errors.Is(err, runtime.ErrNotFound)
 		})

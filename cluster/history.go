@@ -18,19 +18,6 @@ import (
 	"github.com/dhow-project/dhow/stack/plan"
 )
 
-// Revision is what was applied to a stack at one time, and what became of it.
-type Revision struct {
-	Number  uint64      `json:"number"`         // from 1
-	Time    int64       `json:"time"`           // Unix nanoseconds
-	Node    string      `json:"node,omitempty"` // host name of the node that was asked
-	Back    uint64      `json:"back,omitempty"` // revision that this one brought back; 0: none
-	Changes []plan.Step `json:"changes"`
-	Result  string      `json:"result"`            // completed, rolled back, superseded; while it is under way: in progress, paused, rolling back
-	Message string      `json:"message,omitempty"` // why Result is not better
-	Ended   int64       `json:"ended,omitempty"`   // Unix nanoseconds; 0: it is under way
-	Current bool        `json:"current,omitempty"` // it is the last one
-}
-
 // Results of revisions that are under way.
 const (
 	inProgress  = "in progress"
@@ -39,7 +26,7 @@ const (
 )
 
 // History returns the revisions of a stack, the newest first.
-func (m *Manager) History(name string) ([]Revision, error) {
+func (m *Manager) History(name string) ([]stack.Revision, error) {
 	snap := m.store.Snapshot()
 	s := snap.Stack(name)
 	if s == nil {
@@ -47,9 +34,9 @@ func (m *Manager) History(name string) ([]Revision, error) {
 	}
 	revs := snap.Revisions(name)
 	slices.Reverse(revs)
-	out := make([]Revision, 0, len(revs))
+	out := make([]stack.Revision, 0, len(revs))
 	for i, r := range revs {
-		v := Revision{Number: r.Number, Time: r.Time, Node: r.Node, Back: r.Back, Changes: r.Changes,
+		v := stack.Revision{Number: r.Number, Time: r.Time, Node: r.Node, Back: r.Back, Changes: r.Changes,
 			Result: string(r.Outcome), Message: r.Message, Ended: r.Ended, Current: i == 0}
 		if r.Outcome == "" {
 			v.Result, v.Message, _ = judgeRevision(snap, s, r, time.Now())

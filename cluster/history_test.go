@@ -161,7 +161,7 @@ func TestRollbackBringsBackImagesAndContents(t *testing.T) {
 	if _, _, err = w.m.Rollback(ctx, "shop", cluster.RollbackOptions{To: 1, Node: "one"}); err != nil {
 		t.Fatal(err)
 	}
-	w.until("the old image runs alone", func(st cluster.StackStatus) bool {
+	w.until("the old image runs alone", func(st stack.Status) bool {
 		return len(st.Services) == 1 && st.Services[0].Ready && st.Services[0].Image == "web:1"
 	})
 	w.gets("shop", "one c1")
@@ -169,7 +169,7 @@ func TestRollbackBringsBackImagesAndContents(t *testing.T) {
 		t.Errorf("the file of then changes nothing now: %s", p)
 	}
 
-	revs := w.history("shop", func(revs []cluster.Revision) bool { return revs[0].Result == "completed" && revs[0].Ended != 0 })
+	revs := w.history("shop", func(revs []stack.Revision) bool { return revs[0].Result == "completed" && revs[0].Ended != 0 })
 	if len(revs) != 3 || revs[0].Number != 3 || !revs[0].Current || revs[0].Back != 1 || revs[0].Node != "one" || revs[0].Ended == 0 || revs[2].Number != 1 {
 		t.Errorf("history: %+v", revs)
 	}
@@ -188,7 +188,7 @@ func (w *world) gets2(stackName, task, want string) {
 }
 
 // history waits for a history that is as f wants it.
-func (w *world) history(stackName string, f func([]cluster.Revision) bool) []cluster.Revision {
+func (w *world) history(stackName string, f func([]stack.Revision) bool) []stack.Revision {
 	w.t.Helper()
 	deadline := time.Now().Add(time.Minute)
 	for {
@@ -285,7 +285,7 @@ func TestNoRecreateMakesNewContainersFromTheNewFile(t *testing.T) {
 		t.Errorf("the same again:\n%s", p)
 	}
 	must(t, w.m.Scale(t.Context(), "shop", map[string]int{"web": 3}))
-	w.until("three", func(st cluster.StackStatus) bool { return ready(st) && service(st, "web").Running == 3 })
+	w.until("three", func(st stack.Status) bool { return ready(st) && service(st, "web").Running == 3 })
 	if got := images(); !slices.Equal(got, []string{"web:1", "web:2", "web:2"}) {
 		t.Errorf("scaled: images %q", got)
 	}

@@ -74,7 +74,7 @@ func TestALeftNetworkGoesWithTheNextDown(t *testing.T) {
 func (w *world) gone(name string) {
 	w.t.Helper()
 	must(w.t, w.m.RemoveStack(context.Background(), name, cluster.RemoveOptions{}))
-	w.until(name+" is gone", func(cluster.StackStatus) bool {
+	w.until(name+" is gone", func(stack.Status) bool {
 		_, err := w.m.Stack(name)
 		return errors.Is(err, runtime.ErrNotFound)
 	})

@@ -12,10 +12,10 @@ import (
 // Locate finds the container of a task by the container's ID, a unique
 // beginning of it, its name, or STACK-SERVICE-SLOT. A running one wins over one
 // that has ended under the same name.
-func (m *Manager) Locate(ref string) (Location, bool) {
+func (m *Manager) Locate(ref string) (stack.Location, bool) {
 	ref = strings.TrimPrefix(ref, "/")
 	if ref == "" {
-		return Location{}, false
+		return stack.Location{}, false
 	}
 	snap := m.store.Snapshot()
 	if t := byName(snap, ref); t != nil {
@@ -24,11 +24,11 @@ func (m *Manager) Locate(ref string) (Location, bool) {
 	if t := byContainer(snap, ref); t != nil {
 		return location(snap, t), true
 	}
-	return Location{}, false
+	return stack.Location{}, false
 }
 
-func location(snap *state.Snapshot, t *stack.Task) Location {
-	return Location{Node: t.Node, Container: t.Status.ContainerID, Task: t.ID, Name: containerName(snap, t)}
+func location(snap *state.Snapshot, t *stack.Task) stack.Location {
+	return stack.Location{Node: t.Node, Container: t.Status.ContainerID, Task: t.ID, Name: containerName(snap, t)}
 }
 
 func containerName(snap *state.Snapshot, t *stack.Task) string {

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/agent"
 	"github.com/dhow-project/dhow/stack"
@@ -38,11 +37,11 @@ func TestContainersOfALostStateMakeRoom(t *testing.T) {
 		id, _, err := w.engine.Create(context.Background(), "shop-db-1", stack.ContainerSpec{Image: "db:1", Labels: labels})
 		must(t, err)
 		w.up(shop(svc("web", "web:1", 1), svc("db", "db:1", 1)))
-		w.until(name+" keeps its name", func(st cluster.StackStatus) bool {
+		w.until(name+" keeps its name", func(st stack.Status) bool {
 			return strings.Contains(service(st, "db").Message, "in use by container "+id)
 		})
 		must(t, w.engine.Remove(context.Background(), id, runtime.RemoveOptions{Force: true}))
 		w.up(shop(svc("web", "web:1", 1)), plan.Options{RemoveOrphans: true})
-		w.until("db is gone", func(st cluster.StackStatus) bool { return len(st.Services) == 1 && ready(st) })
+		w.until("db is gone", func(st stack.Status) bool { return len(st.Services) == 1 && ready(st) })
 	}
 }

@@ -147,8 +147,8 @@ func TestTouchedTopics(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 	before = w.m.Index()
-	w.control(cluster.Stop, "web")
-	w.until("stopped", func(st cluster.StackStatus) bool { return service(st, "web").Running == 0 })
+	w.control(stack.ActionStop, "web")
+	w.until("stopped", func(st stack.Status) bool { return service(st, "web").Running == 0 })
 	got = w.m.Core().Touched(before)
 	for _, task := range st.Tasks {
 		if !slices.Contains(got.Topics["shop_default"], dispatch.EndpointKey(task.ID)) {
@@ -229,7 +229,7 @@ func TestPortsAreTheClusters(t *testing.T) {
 		t.Errorf("alone: %+v", d)
 	}
 	w.open()
-	w.until("chosen", func(cluster.StackStatus) bool {
+	w.until("chosen", func(stack.Status) bool {
 		d := w.m.Directory("", nil)
 		return len(d.Published) == 1 && len(d.Published[0].Ports) == 2 && len(d.Endpoints) == 1
 	})

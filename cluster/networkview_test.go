@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -23,7 +22,7 @@ func TestNetworkViewSaysWhatIsMissing(t *testing.T) {
 	s := shop(web, db)
 	s.Networks["tiny"] = stack.Network{Name: "shop_tiny", Key: "tiny", Subnets: []stack.Subnet{{CIDR: "10.200.0.0/29", Gateway: "10.200.0.1"}}}
 	w.up(s)
-	w.until("five run", func(st cluster.StackStatus) bool {
+	w.until("five run", func(st stack.Status) bool {
 		return service(st, "web").Running == 5 && service(st, "web").Message != ""
 	})
 	v, err := w.m.NetworkView("shop_tiny")
@@ -40,8 +39,8 @@ func TestNetworkViewSaysWhatIsMissing(t *testing.T) {
 	if len(v.Waiting) != 1 || !strings.HasPrefix(v.Waiting[0], "shop-web-6 and 3 more: no address: network shop_tiny: addresses 10.200.0.1 to 10.200.0.6") {
 		t.Errorf("waiting for %q", v.Waiting)
 	}
-	w.control(cluster.Stop)
-	w.until("stopped", func(st cluster.StackStatus) bool { return service(st, "web").Running == 0 })
+	w.control(stack.ActionStop)
+	w.until("stopped", func(st stack.Status) bool { return service(st, "web").Running == 0 })
 	if v, err = w.m.NetworkView("shop_tiny"); err != nil || slices.ContainsFunc(v.Waiting, func(s string) bool { return strings.Contains(s, "web") }) {
 		t.Errorf("nobody waits for what was stopped: %q, %v", v.Waiting, err)
 	}
@@ -54,7 +53,7 @@ func TestNetworkViewNamesWhoAnswersNobody(t *testing.T) {
 	w := newWorld(t)
 	sick := withHealth(svc("web", "web:1", 2))
 	w.up(shop(sick))
-	w.until("running", func(st cluster.StackStatus) bool { return service(st, "web").Running == 2 })
+	w.until("running", func(st stack.Status) bool { return service(st, "web").Running == 2 })
 	v, err := w.m.NetworkView("shop_default")
 	must(t, err)
 	if got := fmt.Sprint(v.Waiting); !strings.Contains(got, "service shop/web: no task is ready") {

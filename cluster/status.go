@@ -10,9 +10,9 @@ import (
 )
 
 // Stacks returns all stacks, by name.
-func (m *Manager) Stacks() []StackStatus {
+func (m *Manager) Stacks() []stack.Status {
 	snap := m.store.Snapshot()
-	var out []StackStatus
+	var out []stack.Status
 	for _, s := range snap.Stacks() {
 		out = append(out, stackStatus(snap, s, 0))
 	}
@@ -20,11 +20,11 @@ func (m *Manager) Stacks() []StackStatus {
 }
 
 // Stack returns one stack, or runtime.ErrNotFound.
-func (m *Manager) Stack(name string) (StackStatus, error) {
+func (m *Manager) Stack(name string) (stack.Status, error) {
 	snap := m.store.Snapshot()
 	s := snap.Stack(name)
 	if s == nil {
-		return StackStatus{}, fmt.Errorf("stack %s: %w", name, runtime.ErrNotFound)
+		return stack.Status{}, fmt.Errorf("stack %s: %w", name, runtime.ErrNotFound)
 	}
 	return stackStatus(snap, s, 0), nil
 }
@@ -32,14 +32,14 @@ func (m *Manager) Stack(name string) (StackStatus, error) {
 // StackSince returns one stack if anything about it has changed after index:
 // false, and at little cost, if not. What was applied is left out when that is
 // as it was at index. A stack that is gone is runtime.ErrNotFound.
-func (m *Manager) StackSince(name string, index uint64) (StackStatus, bool, error) {
+func (m *Manager) StackSince(name string, index uint64) (stack.Status, bool, error) {
 	snap := m.store.Snapshot()
 	s := snap.Stack(name)
 	switch {
 	case s == nil:
-		return StackStatus{}, false, fmt.Errorf("stack %s: %w", name, runtime.ErrNotFound)
+		return stack.Status{}, false, fmt.Errorf("stack %s: %w", name, runtime.ErrNotFound)
 	case changedAt(snap, s) <= index:
-		return StackStatus{}, false, nil
+		return stack.Status{}, false, nil
 	}
 	return stackStatus(snap, s, index), true, nil
 }
@@ -51,8 +51,8 @@ func (m *Manager) StackSince(name string, index uint64) (StackStatus, bool, erro
 func changedAt(snap *state.Snapshot, s *state.Stack) uint64 { return max(s.Index, snap.Fleet()) }
 
 // stackStatus leaves out what was applied when it is older than since; 0: never.
-func stackStatus(snap *state.Snapshot, s *state.Stack, since uint64) StackStatus {
-	st := StackStatus{Removing: s.Removing, Index: changedAt(snap, s), Created: s.Created, Updated: s.Updated}
+func stackStatus(snap *state.Snapshot, s *state.Stack, since uint64) stack.Status {
+	st := stack.Status{Removing: s.Removing, Index: changedAt(snap, s), Created: s.Created, Updated: s.Updated}
 	if last := snap.LastRevision(s.Name); last != nil {
 		st.Revision = last.Number
 	}
@@ -68,8 +68,8 @@ func stackStatus(snap *state.Snapshot, s *state.Stack, since uint64) StackStatus
 	return st
 }
 
-func serviceStatus(snap *state.Snapshot, sv *state.Service) ServiceStatus {
-	st := ServiceStatus{
+func serviceStatus(snap *state.Snapshot, sv *state.Service) stack.ServiceStatus {
+	st := stack.ServiceStatus{
 		Name: sv.Name, Mode: sv.Spec.Mode, Image: sv.Spec.Container.Image, Desired: sv.Desired,
 		Version: sv.Version, Hash: sv.Hash, Wanted: wantedTasks(snap, sv), Update: sv.Update, Addresses: sv.Addresses, Ports: sv.Ports,
 	}

@@ -53,7 +53,7 @@ func TestStatusHasNoContentOfSecrets(t *testing.T) {
 // Whoever follows a stack is told what is new, and nothing when others changed.
 func TestStackSince(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
-	since := func(index uint64) (cluster.StackStatus, bool) {
+	since := func(index uint64) (stack.Status, bool) {
 		t.Helper()
 		st, news, err := w.m.StackSince("shop", index)
 		must(t, err)
@@ -74,7 +74,7 @@ func TestStackSince(t *testing.T) {
 		t.Error("something else has changed")
 	}
 	must(t, w.engine.Kill(ctx, "shop-web-1", "KILL"))
-	w.until("the end is seen", func(now cluster.StackStatus) bool { return now.Index > st.Index })
+	w.until("the end is seen", func(now stack.Status) bool { return now.Index > st.Index })
 	if now, news := since(st.Index); !news || now.Stack.Name != "" || len(now.Tasks) != 2 {
 		t.Errorf("a task has changed: %v %+v", news, now)
 	}

@@ -44,17 +44,7 @@ type LocalStatus struct {
 	Advertise string // host:port of its cluster port, as others reach it; "" while Alone
 	Listen    string // host:port it listens on; "" while Alone
 	Error     string
-	Managers  []Peer // as far as known
-}
-
-// Peer is a node as the others know it.
-type Peer struct {
-	ID       string
-	Hostname string
-	Addr     string // host:port of its cluster port
-	Gossip   string // host:port of its gossip
-	Role     stack.Role
-	Down     bool
+	Managers  []stack.Peer // as far as known
 }
 
 // Swarm is the cluster as a whole.
@@ -131,12 +121,4 @@ type SnapshotInfo struct {
 	Services int       `json:"services"`
 	Tasks    int       `json:"tasks"`
 	Checksum string    `json:"checksum,omitempty"`
-}
-
-// Location says where a container is.
-type Location struct {
-	Node      string // ID
-	Container string // ID, "" when its node has not told it yet
-	Task      string // ID
-	Name      string // of the container
 }

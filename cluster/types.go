@@ -70,19 +70,6 @@ type VolumeNames interface {
 	VolumeNames() (map[string]bool, error)
 }
 
-// Action of a person on services.
-type Action string
-
-// The actions.
-const (
-	Start   Action = "start"   // run what is stopped, and what it depends on
-	Stop    Action = "stop"    // keep the containers, stopped
-	Restart Action = "restart" // also of dependents that ask for it
-	Pause   Action = "pause"
-	Unpause Action = "unpause"
-	Remove  Action = "rm" // containers of services of which nothing runs
-)
-
 // ControlOptions of Control.
 type ControlOptions struct {
 	Volumes  bool           // with Remove: anonymous volumes of the containers too
@@ -95,42 +82,6 @@ type RemoveOptions struct {
 	Volumes  bool           // anonymous volumes of its containers too
 	Services []string       // only these; the stack stays. Empty: all of the stack
 	Grace    *time.Duration // between stop signal and kill; nil: the specs' own
-}
-
-// StackStatus is a stack and how it is doing.
-type StackStatus struct {
-	Stack    stack.Stack     `json:"stack"` // as last applied, without the content of secrets and configs
-	Services []ServiceStatus `json:"services"`
-	Tasks    []stack.Task    `json:"tasks"` // sorted by service, slot
-	Removing bool            `json:"removing,omitempty"`
-	Revision uint64          `json:"revision,omitempty"` // the last one of its history
-	Index    uint64          `json:"index"`              // of the last change to any of this, or to a node
-	Created  int64           `json:"created"`            // Unix nanoseconds
-	Updated  int64           `json:"updated"`            // of the last apply, Unix nanoseconds
-}
-
-// ServiceStatus counts the tasks of one service.
-type ServiceStatus struct {
-	Name      string        `json:"name"`
-	Mode      stack.Mode    `json:"mode,omitempty"`
-	Image     string        `json:"image,omitempty"`
-	Desired   stack.Desired `json:"desired"`          // run, stop, pause, remove
-	Wanted    int           `json:"wanted"`           // tasks that should exist
-	Running   int           `json:"running"`          // of the current version
-	Healthy   int           `json:"healthy"`          // running, and healthy or without a health check
-	Completed int           `json:"completed"`        // ended with exit code 0 and not to be restarted
-	Failed    int           `json:"failed"`           // ended otherwise, or cannot be started
-	Updated   int           `json:"updated"`          // tasks of the current version
-	Moving    int           `json:"moving,omitempty"` // tasks that have to leave their node, which is drained or fits no more
-	Version   uint64        `json:"version"`
-	Hash      string        `json:"hash"`
-	Ready     bool          `json:"ready"`             // all wanted tasks are of the current version and healthy, or completed
-	Message   string        `json:"message,omitempty"` // what it waits for, or why it failed: of the first task that has something to say
-
-	Update *stack.UpdateStatus `json:"update,omitempty"` // of the last update; nil: there has been none
-
-	Addresses []stack.TaskAddress `json:"addresses,omitempty"` // virtual ones, by network
-	Ports     []uint16            `json:"ports,omitempty"`     // host ports chosen for its ingress ports that name none, in their order; 0: none yet
 }
 
 // Assignment and TaskReport are what passes between managers and agents.

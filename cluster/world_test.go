@@ -155,7 +155,7 @@ func (w *world) up(s stack.Stack, opts ...plan.Options) *plan.Plan {
 	return p
 }
 
-func (w *world) control(act cluster.Action, services ...string) {
+func (w *world) control(act stack.Action, services ...string) {
 	w.t.Helper()
 	if err := w.m.Control(context.Background(), "shop", act, cluster.ControlOptions{Services: services}); err != nil {
 		w.t.Fatal(err)
@@ -163,7 +163,7 @@ func (w *world) control(act cluster.Action, services ...string) {
 }
 
 // until waits for a condition on the state and the engine.
-func (w *world) until(what string, ok func(cluster.StackStatus) bool) cluster.StackStatus {
+func (w *world) until(what string, ok func(stack.Status) bool) stack.Status {
 	w.t.Helper()
 	timeout := time.After(time.Minute)
 	for {
@@ -184,7 +184,7 @@ func (w *world) until(what string, ok func(cluster.StackStatus) bool) cluster.St
 	}
 }
 
-func ready(st cluster.StackStatus) bool {
+func ready(st stack.Status) bool {
 	for _, s := range st.Services {
 		if !s.Ready {
 			return false
@@ -193,13 +193,13 @@ func ready(st cluster.StackStatus) bool {
 	return len(st.Services) > 0
 }
 
-func service(st cluster.StackStatus, name string) cluster.ServiceStatus {
+func service(st stack.Status, name string) stack.ServiceStatus {
 	for _, s := range st.Services {
 		if s.Name == name {
 			return s
 		}
 	}
-	return cluster.ServiceStatus{}
+	return stack.ServiceStatus{}
 }
 
 func (w *world) ids() map[string]string {

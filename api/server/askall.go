@@ -13,6 +13,7 @@ import (
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/runtime"
+	"github.com/dhow-project/dhow/stack"
 )
 
 // asked bounds how many nodes are asked at once.
@@ -34,7 +35,7 @@ func readAnswer(body io.Reader) ([]byte, error) {
 // askAll sends a GET to all other nodes at once and hands each answer to each,
 // one after the other. A node that is down, does not answer within downTime or
 // cannot answer is returned; that it has not what was asked for is no failure.
-func (s *server) askAll(ctx context.Context, target string, each func(p cluster.Peer, body io.Reader) error) []api.Missing {
+func (s *server) askAll(ctx context.Context, target string, each func(p stack.Peer, body io.Reader) error) []api.Missing {
 	ctx, cancel := context.WithTimeout(ctx, downTime)
 	defer cancel()
 	var (
@@ -72,7 +73,7 @@ func (s *server) askAll(ctx context.Context, target string, each func(p cluster.
 }
 
 // askOne reads the whole answer before it is handed on: each is not held up by a slow node.
-func (s *server) askOne(ctx context.Context, p cluster.Peer, target string, each func(io.Reader) error) error {
+func (s *server) askOne(ctx context.Context, p stack.Peer, target string, each func(io.Reader) error) error {
 	ctx, stop := s.whileUp(ctx, p.ID, false)
 	defer stop(nil)
 	body, err := s.open(ctx, p.ID, target)
@@ -139,8 +140,8 @@ func (s *server) toNode(w http.ResponseWriter, r *http.Request) (done bool, err 
 }
 
 // peer finds another node by ID, hostname or unique beginning of its ID.
-func (s *server) peer(ref string) (cluster.Peer, error) {
-	var found []cluster.Peer
+func (s *server) peer(ref string) (stack.Peer, error) {
+	var found []stack.Peer
 	for _, p := range s.Cluster.Peers() {
 		if p.ID == ref || p.Hostname == ref {
 			return p, nil
@@ -153,7 +154,7 @@ func (s *server) peer(ref string) (cluster.Peer, error) {
 	case 1:
 		return found[0], nil
 	case 0:
-		return cluster.Peer{}, notFound("node %s not found", ref)
+		return stack.Peer{}, notFound("node %s not found", ref)
 	}
-	return cluster.Peer{}, invalid("node %s is ambiguous (%d matches found)", ref, len(found))
+	return stack.Peer{}, invalid("node %s is ambiguous (%d matches found)", ref, len(found))
 }

@@ -35,7 +35,7 @@ func (s *server) withBackups(h handler) handler {
 func backupMode(m api.BackupMode) (backup.Mode, error) {
 	switch m {
 	case "", api.BackupLive, api.BackupPause, api.BackupStop:
-		return backup.Mode(m), nil
+		return m, nil
 	}
 	return "", invalid("mode: %q is none of live, pause and stop", m)
 }
@@ -69,14 +69,8 @@ func (s *server) backupVolume(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	out := toBackup(info)
-	out.Node = s.otherHost(at)
-	return ok(w, out)
-}
-
-func toBackup(b backup.Info) api.Backup {
-	return api.Backup{ID: b.ID, Volume: b.Volume, Created: b.Created, Mode: api.BackupMode(b.Mode), Driver: b.Driver, Options: b.Options,
-		Labels: b.Labels, Files: b.Files, Bytes: b.Bytes, Stored: b.Stored, Warnings: b.Warnings, Error: b.Error}
+	info.Node = s.otherHost(at)
+	return ok(w, info)
 }
 
 func (s *server) listBackups(w http.ResponseWriter, r *http.Request) error {
@@ -88,11 +82,7 @@ func (s *server) listBackups(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	out := []api.Backup{}
-	for _, b := range infos {
-		out = append(out, toBackup(b))
-	}
-	return ok(w, out)
+	return ok(w, list(infos))
 }
 
 func (s *server) verifyBackup(w http.ResponseWriter, r *http.Request) error {
@@ -104,11 +94,7 @@ func (s *server) verifyBackup(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	out := []api.BackupCheck{}
-	for _, c := range checks {
-		out = append(out, api.BackupCheck{Backup: toBackup(c.Info), Error: c.Err})
-	}
-	return ok(w, out)
+	return ok(w, list(checks))
 }
 
 func (s *server) restoreBackup(w http.ResponseWriter, r *http.Request) error {
@@ -151,7 +137,8 @@ func (s *server) filled(w http.ResponseWriter, r *http.Request, at site, res bac
 		}
 		res.Warnings = append(res.Warnings, warnings...)
 	}
-	return ok(w, api.RestoreResult{Volume: res.Volume, Backup: res.Backup, Files: res.Files, Bytes: res.Bytes, Warnings: res.Warnings, Node: s.otherHost(at)})
+	res.Node = s.otherHost(at)
+	return ok(w, res)
 }
 
 // otherHost names the node of a site that is not here.
@@ -181,7 +168,7 @@ func (s *server) receiveVolume(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return ok(w, api.RestoreResult{Volume: res.Volume, Files: res.Files, Bytes: res.Bytes, Warnings: res.Warnings})
+	return ok(w, res)
 }
 
 // exportVolume streams tar and zstd, and what could not be kept as it was after

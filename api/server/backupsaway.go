@@ -140,5 +140,5 @@ func (v farVolume) load(ctx context.Context, what string, q url.Values, tree io.
 	if err != nil {
 		return backup.Result{}, fmt.Errorf("%s: %w", v.s.nameOf(v.node), err)
 	}
-	return backup.Result{Volume: res.Volume, Files: res.Files, Bytes: res.Bytes, Warnings: res.Warnings}, nil
+	return res, nil
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/stack"
 )
 
 // Cluster is this node's place among others. The first group answers from
@@ -21,14 +22,14 @@ type Cluster interface {
 	Leader() (node string, known bool)
 	// LeaderChanged is closed when Leader answers otherwise. Take it before asking.
 	LeaderChanged() <-chan struct{}
-	Peers() []cluster.Peer // all nodes but this, by ID
-	Index() uint64         // of the last change applied here; 0 without a replicated state
+	Peers() []stack.Peer // all nodes but this, by ID
+	Index() uint64       // of the last change applied here; 0 without a replicated state
 	// Verify returns when everything that was acknowledged before the call can be
 	// read here; ErrNotLeader when this node does not lead.
 	Verify(ctx context.Context) error
 	// Locate finds the container of a task by the container's ID, a unique
 	// beginning of it, its name, or STACK-SERVICE-SLOT, in this node's copy of the state.
-	Locate(ref string) (cluster.Location, bool)
+	Locate(ref string) (stack.Location, bool)
 
 	// Transport carries requests to a node's port; the URL's host does not
 	// matter. Connections are kept. The path is the API's own: what has to stand

@@ -90,11 +90,8 @@ func (s *server) peers(w http.ResponseWriter, _ *http.Request) error {
 	if local.Manager {
 		role = stack.RoleManager
 	}
-	out := []api.Peer{{ID: s.Cluster.Self(), Hostname: s.Facts.Hostname, Addr: local.Advertise, Role: string(role), Self: true}}
-	for _, p := range s.Cluster.Peers() {
-		out = append(out, api.Peer{ID: p.ID, Hostname: p.Hostname, Addr: p.Addr, Role: string(p.Role), Down: p.Down})
-	}
-	return ok(w, out)
+	self := []api.Peer{{ID: s.Cluster.Self(), Hostname: s.Facts.Hostname, Addr: local.Advertise, Role: string(role), Self: true}}
+	return ok(w, append(self, s.Cluster.Peers()...))
 }
 
 func (s *server) locateContainer(w http.ResponseWriter, r *http.Request) error {
@@ -103,7 +100,7 @@ func (s *server) locateContainer(w http.ResponseWriter, r *http.Request) error {
 	if !found {
 		return notFound("No such container: %s", ref)
 	}
-	return ok(w, api.Location{Node: at.Node, Container: at.Container, Name: at.Name, Task: at.Task})
+	return ok(w, at)
 }
 
 // networkNouns are the networks for a node without the replicated state.

@@ -132,19 +132,19 @@ type Volumes interface {
 // Stacks is the cluster's desired state and what was observed of it.
 type Stacks interface {
 	Deploy(ctx context.Context, d cluster.Deployment) (*plan.Plan, uint64, error)
-	History(name string) ([]cluster.Revision, error)
+	History(name string) ([]stack.Revision, error)
 	Rollback(ctx context.Context, name string, opt cluster.RollbackOptions) (*plan.Plan, uint64, error)
 	RemoveStack(ctx context.Context, name string, opt cluster.RemoveOptions) error
-	Control(ctx context.Context, name string, action cluster.Action, opt cluster.ControlOptions) error
+	Control(ctx context.Context, name string, action stack.Action, opt cluster.ControlOptions) error
 	Scale(ctx context.Context, name string, counts map[string]int) error
 	// CopyImages has each image of a stack that no registry has on two nodes. It
 	// is called again until it is done.
 	CopyImages(ctx context.Context, name string) (done bool, err error)
-	Stacks() []cluster.StackStatus
-	Stack(name string) (cluster.StackStatus, error)
+	Stacks() []stack.Status
+	Stack(name string) (stack.Status, error)
 	// StackSince is Stack, or false when nothing about it has changed after
 	// index; what was applied is left out when that has not changed.
-	StackSince(name string, index uint64) (cluster.StackStatus, bool, error)
+	StackSince(name string, index uint64) (stack.Status, bool, error)
 	// ForgetVolume drops what is known of where a volume is.
 	ForgetVolume(ctx context.Context, name string) error
 	// Changed returns a channel that is closed at the next change.

@@ -127,8 +127,8 @@ func (s *server) nodeWith(ctx context.Context, name string) (string, error) {
 	if _, err := s.Volumes.Inspect(ctx, name); !errors.Is(err, runtime.ErrNotFound) {
 		return s.Cluster.Self(), err
 	}
-	var nodes []cluster.Peer
-	missing := s.askAll(ctx, "/volumes/"+url.PathEscape(name), func(p cluster.Peer, body io.Reader) error {
+	var nodes []stack.Peer
+	missing := s.askAll(ctx, "/volumes/"+url.PathEscape(name), func(p stack.Peer, body io.Reader) error {
 		var v volume.Volume
 		if err := json.NewDecoder(body).Decode(&v); err != nil {
 			return err

@@ -95,12 +95,9 @@ func (s *server) getStack(w http.ResponseWriter, r *http.Request) error {
 	return ok(w, s.toStackStatus(&st))
 }
 
-func (s *server) toStackStatus(st *cluster.StackStatus) api.StackStatus {
-	out := api.StackStatus{Stack: st.Stack, Services: []api.ServiceStatus{}, Tasks: list(st.Tasks),
-		Removing: st.Removing, Revision: st.Revision, Index: st.Index, Created: st.Created, Updated: st.Updated}
-	for _, svc := range st.Services {
-		out.Services = append(out.Services, api.ServiceStatus(svc)) // fails to compile when they drift apart
-	}
+func (s *server) toStackStatus(st *stack.Status) api.StackStatus {
+	out := *st
+	out.Services, out.Tasks = list(st.Services), list(st.Tasks)
 	out.Nodes = s.nodesOf(st.Tasks)
 	out.Several = out.Nodes != nil
 	return out
@@ -151,13 +148,12 @@ func (s *server) controlStack(w http.ResponseWriter, r *http.Request) error {
 	if err := readJSON(w, r, &req); err != nil {
 		return err
 	}
-	action := cluster.Action(req.Action)
-	switch action {
-	case cluster.Start, cluster.Stop, cluster.Restart, cluster.Pause, cluster.Unpause, cluster.Remove:
+	switch req.Action {
+	case stack.ActionStart, stack.ActionStop, stack.ActionRestart, stack.ActionPause, stack.ActionUnpause, stack.ActionRemove:
 	default:
 		return invalid("action: unknown action %q", req.Action)
 	}
-	return noContent(w, s.Stacks.Control(r.Context(), r.PathValue("name"), action, cluster.ControlOptions{Services: req.Services, Volumes: req.Volumes, Grace: req.Grace}))
+	return noContent(w, s.Stacks.Control(r.Context(), r.PathValue("name"), req.Action, cluster.ControlOptions{Services: req.Services, Volumes: req.Volumes, Grace: req.Grace}))
 }
 
 func (s *server) copyImages(w http.ResponseWriter, r *http.Request) error {

@@ -13,9 +13,8 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"github.com/dhow-project/dhow/api"
-	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/runtime"
+	"github.com/dhow-project/dhow/stack"
 )
 
 // alone reports whether requests are answered here, wherever what they ask for is.
@@ -47,28 +46,28 @@ func (s *server) elsewhere(r *http.Request, ref string) (place, error) {
 }
 
 // locate asks the cluster's state: this node's copy, or the leader's.
-func (s *server) locate(ctx context.Context, ref string) (cluster.Location, bool) {
+func (s *server) locate(ctx context.Context, ref string) (stack.Location, bool) {
 	if at, found := s.Cluster.Locate(ref); found {
 		return at, true
 	}
 	leader, known := s.Cluster.Leader()
 	if !known || leader == s.Cluster.Self() {
-		return cluster.Location{}, false
+		return stack.Location{}, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, downTime)
 	defer cancel()
-	var at api.Location
+	var at stack.Location
 	if err := s.fetch(ctx, leader, "/dhow/v1/locate?ref="+url.QueryEscape(ref), &at); err != nil {
-		return cluster.Location{}, false // not a task's, or the nodes are asked themselves
+		return stack.Location{}, false // not a task's, or the nodes are asked themselves
 	}
-	return cluster.Location{Node: at.Node, Container: at.Container, Name: at.Name, Task: at.Task}, true
+	return at, true
 }
 
 // search asks all nodes for something that no state knows of, such as a
 // container made by hand. A node that does not answer cannot have it found.
 func (s *server) search(ctx context.Context, path, missing string) (place, error) {
 	found := place{}
-	left := s.askAll(ctx, path, func(p cluster.Peer, body io.Reader) error {
+	left := s.askAll(ctx, path, func(p stack.Peer, body io.Reader) error {
 		var it struct{ ID string }
 		if err := json.NewDecoder(body).Decode(&it); err != nil {
 			return err

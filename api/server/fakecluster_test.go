@@ -40,7 +40,7 @@ type fleet struct {
 	down    map[string]bool             // guarded by mu; as the cluster holds them
 	cut     map[string]bool             // guarded by mu; nobody gets through to them
 	silent  map[string]bool             // guarded by mu; connections are made and nothing comes back
-	at      map[string]cluster.Location // guarded by mu; by name
+	at      map[string]stack.Location   // guarded by mu; by name
 	spec    map[string]cluster.NodeSpec // guarded by mu; by ID
 	removed map[string]bool             // guarded by mu
 	set     cluster.Settings            // guarded by mu
@@ -68,7 +68,7 @@ type member struct {
 func newFleet(t *testing.T, n int) *fleet {
 	t.Helper()
 	f := &fleet{stacks: newFakeStacks(), networks: newFakeNetworks(), leader: "node1", changed: make(chan struct{}), down: map[string]bool{},
-		cut: map[string]bool{}, silent: map[string]bool{}, at: map[string]cluster.Location{}, spec: map[string]cluster.NodeSpec{}, removed: map[string]bool{}, version: 7}
+		cut: map[string]bool{}, silent: map[string]bool{}, at: map[string]stack.Location{}, spec: map[string]cluster.NodeSpec{}, removed: map[string]bool{}, version: 7}
 	for i := range n {
 		m := &member{f: f, id: fmt.Sprintf("node%d", i+1), worker: n > 2 && i == n-1}
 		m.world = &world{engine: &echoEngine{Fake: runtimetest.NewFake(), ended: map[string]bool{}}, images: newFakeImages(), networks: f.networks, stacks: f.stacks}
@@ -144,7 +144,7 @@ func (f *fleet) mark(set map[string]bool, id string) {
 }
 
 // place says where a container is.
-func (f *fleet) place(name string, at cluster.Location) {
+func (f *fleet) place(name string, at stack.Location) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.at[name] = at
@@ -174,7 +174,7 @@ func (m *member) Local() cluster.LocalStatus {
 	if m.f.alone {
 		st.State = cluster.Alone
 	}
-	st.Managers = []cluster.Peer{{ID: "node1", Addr: "10.0.0.1:2377"}}
+	st.Managers = []stack.Peer{{ID: "node1", Addr: "10.0.0.1:2377"}}
 	return st
 }
 
@@ -190,7 +190,7 @@ func (m *member) LeaderChanged() <-chan struct{} {
 	return m.f.changed
 }
 
-func (m *member) Peers() (out []cluster.Peer) {
+func (m *member) Peers() (out []stack.Peer) {
 	m.f.mu.Lock()
 	defer m.f.mu.Unlock()
 	for _, o := range m.f.nodes {
@@ -199,7 +199,7 @@ func (m *member) Peers() (out []cluster.Peer) {
 			role = stack.RoleWorker
 		}
 		if o.id != m.id && !m.f.removed[o.id] {
-			out = append(out, cluster.Peer{ID: o.id, Hostname: "host" + o.id[4:], Addr: o.port, Role: role, Down: m.f.down[o.id]})
+			out = append(out, stack.Peer{ID: o.id, Hostname: "host" + o.id[4:], Addr: o.port, Role: string(role), Down: m.f.down[o.id]})
 		}
 	}
 	return out
@@ -218,7 +218,7 @@ func (m *member) Verify(context.Context) error {
 	return nil
 }
 
-func (m *member) Locate(ref string) (cluster.Location, bool) {
+func (m *member) Locate(ref string) (stack.Location, bool) {
 	m.f.mu.Lock()
 	defer m.f.mu.Unlock()
 	at, found := m.f.at[ref]

@@ -15,17 +15,17 @@ import (
 type fakeStacks struct {
 	bound    map[string]string // guarded by mu; nodes of volumes
 	mu       sync.Mutex
-	all      map[string]cluster.StackStatus // guarded by mu
-	defined  map[string]uint64              // guarded by mu: index of the last apply, by name
-	given    int                            // guarded by mu: statuses handed out
-	index    uint64                         // guarded by mu
-	changed  chan struct{}                  // guarded by mu; closed and replaced at every change
-	calls    []string                       // guarded by mu
-	deployed []cluster.Deployment           // guarded by mu
+	all      map[string]stack.Status // guarded by mu
+	defined  map[string]uint64       // guarded by mu: index of the last apply, by name
+	given    int                     // guarded by mu: statuses handed out
+	index    uint64                  // guarded by mu
+	changed  chan struct{}           // guarded by mu; closed and replaced at every change
+	calls    []string                // guarded by mu
+	deployed []cluster.Deployment    // guarded by mu
 }
 
 func newFakeStacks() *fakeStacks {
-	return &fakeStacks{bound: map[string]string{}, all: map[string]cluster.StackStatus{}, defined: map[string]uint64{}, changed: make(chan struct{})}
+	return &fakeStacks{bound: map[string]string{}, all: map[string]stack.Status{}, defined: map[string]uint64{}, changed: make(chan struct{})}
 }
 
 func (f *fakeStacks) touchLocked(call string) {
@@ -45,16 +45,16 @@ func (f *fakeStacks) Deploy(_ context.Context, d cluster.Deployment) (*plan.Plan
 		return p, 0, nil
 	}
 	f.touchLocked("apply " + s.Name)
-	f.all[s.Name] = cluster.StackStatus{Stack: s, Index: f.index}
+	f.all[s.Name] = stack.Status{Stack: s, Index: f.index}
 	f.defined[s.Name] = f.index
 	return p, f.index, nil
 }
 
-func (f *fakeStacks) History(name string) ([]cluster.Revision, error) {
+func (f *fakeStacks) History(name string) ([]stack.Revision, error) {
 	if _, err := f.Stack(name); err != nil {
 		return nil, err
 	}
-	return []cluster.Revision{{Number: 2, Result: "in progress", Current: true}, {Number: 1, Result: "completed"}}, nil
+	return []stack.Revision{{Number: 2, Result: "in progress", Current: true}, {Number: 1, Result: "completed"}}, nil
 }
 
 func (f *fakeStacks) Rollback(_ context.Context, name string, opt cluster.RollbackOptions) (*plan.Plan, uint64, error) {
@@ -75,7 +75,7 @@ func (f *fakeStacks) RemoveStack(_ context.Context, name string, opt cluster.Rem
 	return nil
 }
 
-func (f *fakeStacks) Control(_ context.Context, name string, action cluster.Action, opt cluster.ControlOptions) error {
+func (f *fakeStacks) Control(_ context.Context, name string, action stack.Action, opt cluster.ControlOptions) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.touchLocked(fmt.Sprintf("%s %s %v", action, name, opt.Services))
@@ -95,7 +95,7 @@ func (f *fakeStacks) Scale(_ context.Context, name string, counts map[string]int
 
 func (f *fakeStacks) CopyImages(context.Context, string) (bool, error) { return true, nil }
 
-func (f *fakeStacks) Stacks() (out []cluster.StackStatus) {
+func (f *fakeStacks) Stacks() (out []stack.Status) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, st := range f.all {
@@ -104,7 +104,7 @@ func (f *fakeStacks) Stacks() (out []cluster.StackStatus) {
 	return out
 }
 
-func (f *fakeStacks) Stack(name string) (cluster.StackStatus, error) {
+func (f *fakeStacks) Stack(name string) (stack.Status, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	st, found := f.all[name]
@@ -114,7 +114,7 @@ func (f *fakeStacks) Stack(name string) (cluster.StackStatus, error) {
 	return st, nil
 }
 
-func (f *fakeStacks) StackSince(name string, index uint64) (cluster.StackStatus, bool, error) {
+func (f *fakeStacks) StackSince(name string, index uint64) (stack.Status, bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	st, found := f.all[name]
@@ -122,7 +122,7 @@ func (f *fakeStacks) StackSince(name string, index uint64) (cluster.StackStatus,
 	case !found:
 		return st, false, fmt.Errorf("stack %s: %w", name, runtime.ErrNotFound)
 	case st.Index <= index:
-		return cluster.StackStatus{}, false, nil
+		return stack.Status{}, false, nil
 	}
 	f.given++
 	if index >= f.defined[name] {

@@ -18,11 +18,7 @@ func (s *server) stackHistory(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	out := make([]api.Revision, len(revs))
-	for i, rev := range revs {
-		out[i] = api.Revision(rev) // fails to compile when they drift apart
-	}
-	return ok(w, out)
+	return ok(w, list(revs))
 }
 
 // withNode adds to a rollback on which node it was asked for, before it is

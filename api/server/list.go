@@ -14,8 +14,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"github.com/dhow-project/dhow/api"
-	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/runtime"
+	"github.com/dhow-project/dhow/stack"
 )
 
 // sizer is an engine that knows what containers occupy on disk, in bytes.
@@ -96,7 +96,7 @@ func (s *server) everywhere(w http.ResponseWriter, r *http.Request, here []conta
 	if s.alone(r) {
 		return out
 	}
-	missing := s.askAll(r.Context(), "/containers/json?"+r.URL.RawQuery, func(p cluster.Peer, body io.Reader) error {
+	missing := s.askAll(r.Context(), "/containers/json?"+r.URL.RawQuery, func(p stack.Peer, body io.Reader) error {
 		var there []container.Summary
 		if err := json.NewDecoder(body).Decode(&there); err != nil {
 			return err

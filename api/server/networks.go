@@ -14,7 +14,6 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 
-	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -319,7 +318,7 @@ func (s *server) usersElsewhere(r *http.Request, id string, here []runtime.Conta
 	if s.Cluster == nil || len(names) > 0 {
 		return names
 	}
-	s.askAll(r.Context(), "/networks/"+id, func(_ cluster.Peer, body io.Reader) error {
+	s.askAll(r.Context(), "/networks/"+id, func(_ stack.Peer, body io.Reader) error {
 		var there network.Inspect
 		if err := json.NewDecoder(body).Decode(&there); err != nil {
 			return err

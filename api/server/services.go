@@ -11,7 +11,6 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -96,7 +95,7 @@ func (s *server) networkIDs() map[string]string {
 }
 
 // toService is a service as Docker shows it; ids has the networks' IDs by name.
-func toService(st *cluster.StackStatus, sum *cluster.ServiceStatus, ids map[string]string, status bool) swarm.Service {
+func toService(st *stack.Status, sum *stack.ServiceStatus, ids map[string]string, status bool) swarm.Service {
 	spec := st.Stack.Services[sum.Name]
 	out := swarm.Service{ID: serviceID(st.Stack.Name, sum.Name), Meta: meta(sum.Version, st.Created, st.Updated)}
 	labels := mergeLabels(spec.Labels, map[string]string{stackLabel: st.Stack.Name})
@@ -117,7 +116,7 @@ func toService(st *cluster.StackStatus, sum *cluster.ServiceStatus, ids map[stri
 	return out
 }
 
-func toMode(spec *stack.Service, sum *cluster.ServiceStatus) swarm.ServiceMode {
+func toMode(spec *stack.Service, sum *stack.ServiceStatus) swarm.ServiceMode {
 	n := uint64(max(spec.Replicas, 0)) //nolint:gosec // a count
 	switch sum.Mode {
 	case stack.Global:
@@ -235,7 +234,7 @@ func orphan(out *swarm.Task, hostname string) {
 }
 
 // toTask is a task as Docker shows it; down has the hostnames of the nodes that are down.
-func toTask(st *cluster.StackStatus, t *stack.Task, down map[string]string) swarm.Task {
+func toTask(st *stack.Status, t *stack.Task, down map[string]string) swarm.Task {
 	spec := st.Stack.Services[t.Service]
 	out := swarm.Task{
 		ID: t.ID, Meta: meta(t.Version, t.Created, t.Status.Time.UnixNano()), ServiceID: serviceID(st.Stack.Name, t.Service), Slot: t.Slot, NodeID: t.Node,

@@ -83,7 +83,7 @@ func TestDockerCLIServices(t *testing.T) {
 	}
 	f.stacks.mu.Lock()
 	st := f.stacks.all["shop"]
-	st.Services = append(st.Services, cluster.ServiceStatus{Name: "web", Image: "nginx:latest", Wanted: 2, Running: 1, Version: 3,
+	st.Services = append(st.Services, stack.ServiceStatus{Name: "web", Image: "nginx:latest", Wanted: 2, Running: 1, Version: 3,
 		Ports: []uint16{30005}, Addresses: []stack.TaskAddress{{Network: "shop_front", IPv4: "10.0.0.2", IPv6: "fd00::2"}}})
 	st.Tasks = []stack.Task{
 		{ID: "task1", Stack: "shop", Service: "web", Slot: 1, Node: "node2", Created: 1, Status: stack.TaskStatus{State: stack.TaskRunning, ContainerID: "abc"}},

@@ -14,6 +14,7 @@ import (
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/runtime"
+	"github.com/dhow-project/dhow/stack"
 )
 
 // A volume is on one node, wherever it is asked for. A name that is here means
@@ -31,8 +32,8 @@ func (s *server) onVolume(pattern string, h handler) {
 }
 
 // holders are the other nodes that have a volume, and those that did not say.
-func (s *server) holders(ctx context.Context, name string) (nodes []cluster.Peer, missing []api.Missing) {
-	missing = s.askAll(ctx, "/volumes/"+url.PathEscape(name), func(p cluster.Peer, _ io.Reader) error {
+func (s *server) holders(ctx context.Context, name string) (nodes []stack.Peer, missing []api.Missing) {
+	missing = s.askAll(ctx, "/volumes/"+url.PathEscape(name), func(p stack.Peer, _ io.Reader) error {
 		nodes = append(nodes, p)
 		return nil
 	})
@@ -120,7 +121,7 @@ func (s *server) doubtful(ctx context.Context, name string) error {
 
 // up reports whether another node is in the cluster and not held for dead.
 func (s *server) up(node string) bool {
-	return slices.ContainsFunc(s.Cluster.Peers(), func(p cluster.Peer) bool { return p.ID == node && !p.Down })
+	return slices.ContainsFunc(s.Cluster.Peers(), func(p stack.Peer) bool { return p.ID == node && !p.Down })
 }
 
 // must is the error of a volume that has to exist.
@@ -194,7 +195,7 @@ func (e *unheard) Error() string {
 
 func (e *unheard) Unwrap() error { return runtime.ErrNotFound }
 
-func hosts(nodes []cluster.Peer) string {
+func hosts(nodes []stack.Peer) string {
 	var names []string
 	for _, p := range nodes {
 		names = append(names, first(p.Hostname, p.ID))

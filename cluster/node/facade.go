@@ -37,7 +37,7 @@ func (n *Node) Local() cluster.LocalStatus {
 		st.State = cluster.Broken
 	}
 	for _, p := range ms.observedPeers() {
-		if p.Role == stack.RoleManager {
+		if p.IsManager() {
 			st.Managers = append(st.Managers, p)
 		}
 	}
@@ -61,7 +61,7 @@ func (n *Node) LeaderChanged() <-chan struct{} {
 
 // Peers returns all other nodes, sorted by ID. A peer is Down if the cluster says so
 // or, while no leader is known, if gossip does.
-func (n *Node) Peers() []cluster.Peer { return n.current().observedPeers() }
+func (n *Node) Peers() []stack.Peer { return n.current().observedPeers() }
 
 // Index returns the last applied log index, or 0 on a worker.
 func (n *Node) Index() uint64 {
@@ -143,11 +143,11 @@ func (n *Node) MayAsk(node string) bool {
 }
 
 // Locate finds the container of a task.
-func (n *Node) Locate(ref string) (cluster.Location, bool) {
+func (n *Node) Locate(ref string) (stack.Location, bool) {
 	if m := n.Manager(); m != nil {
 		return m.Locate(ref)
 	}
-	return cluster.Location{}, false
+	return stack.Location{}, false
 }
 
 // Swarm describes the cluster.
@@ -215,7 +215,7 @@ func (n *Node) RemoveStack(ctx context.Context, name string, opt cluster.RemoveO
 }
 
 // Control acts on services.
-func (n *Node) Control(ctx context.Context, name string, action cluster.Action, opt cluster.ControlOptions) error {
+func (n *Node) Control(ctx context.Context, name string, action stack.Action, opt cluster.ControlOptions) error {
 	return do(n, func(m *cluster.Manager) error { return m.Control(ctx, name, action, opt) })
 }
 
@@ -253,7 +253,7 @@ func (n *Node) AwaitVolume(ctx context.Context, name, node string) error {
 }
 
 // Stacks returns all stacks.
-func (n *Node) Stacks() []cluster.StackStatus {
+func (n *Node) Stacks() []stack.Status {
 	if m := n.Manager(); m != nil {
 		return m.Stacks()
 	}
@@ -261,15 +261,15 @@ func (n *Node) Stacks() []cluster.StackStatus {
 }
 
 // Stack returns one.
-func (n *Node) Stack(name string) (cluster.StackStatus, error) {
-	return with(n, func(m *cluster.Manager) (cluster.StackStatus, error) { return m.Stack(name) })
+func (n *Node) Stack(name string) (stack.Status, error) {
+	return with(n, func(m *cluster.Manager) (stack.Status, error) { return m.Stack(name) })
 }
 
 // StackSince returns one if it has changed.
-func (n *Node) StackSince(name string, index uint64) (cluster.StackStatus, bool, error) {
+func (n *Node) StackSince(name string, index uint64) (stack.Status, bool, error) {
 	m := n.Manager()
 	if m == nil {
-		return cluster.StackStatus{}, false, fmt.Errorf("this node is a worker: %w", cluster.ErrNotLeader)
+		return stack.Status{}, false, fmt.Errorf("this node is a worker: %w", cluster.ErrNotLeader)
 	}
 	return m.StackSince(name, index)
 }

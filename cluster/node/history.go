@@ -5,11 +5,12 @@ import (
 	"fmt"
 
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/stack"
 	"github.com/dhow-project/dhow/stack/plan"
 )
 
 // History returns the revisions of a stack.
-func (n *Node) History(name string) ([]cluster.Revision, error) {
+func (n *Node) History(name string) ([]stack.Revision, error) {
 	if m := n.Manager(); m != nil {
 		return m.History(name)
 	}

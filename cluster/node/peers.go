@@ -7,7 +7,6 @@ import (
 	"net"
 	"slices"
 
-	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -62,7 +61,7 @@ func (ms *membership) Others(node string) (out []string) {
 }
 
 // peers returns all other known nodes.
-func (ms *membership) peers() []cluster.Peer {
+func (ms *membership) peers() []stack.Peer {
 	if m := ms.currentManager(); m != nil && m.Known() {
 		return m.Peers()
 	}
@@ -70,10 +69,10 @@ func (ms *membership) peers() []cluster.Peer {
 	if c == nil {
 		return nil
 	}
-	var out []cluster.Peer
+	var out []stack.Peer
 	for _, n := range c.View().Nodes {
 		if n.ID != ms.node {
-			out = append(out, cluster.Peer{ID: n.ID, Hostname: n.Hostname, Addr: n.Addr, Gossip: n.Gossip, Role: n.Role, Down: n.Down})
+			out = append(out, stack.Peer{ID: n.ID, Hostname: n.Hostname, Addr: n.Addr, Gossip: n.Gossip, Role: string(n.Role), Down: n.Down})
 		}
 	}
 	return out
@@ -82,7 +81,7 @@ func (ms *membership) peers() []cluster.Peer {
 // observedPeers returns the peers for requests made on a user's behalf. Without a
 // leader nobody marks nodes as down, so it then uses gossip. This keeps commands on
 // the minority side of a partition from waiting for the other side.
-func (ms *membership) observedPeers() []cluster.Peer {
+func (ms *membership) observedPeers() []stack.Peer {
 	peers, g := ms.peers(), ms.currentGossip()
 	if g == nil || ms.leader() != "" {
 		return peers
@@ -94,7 +93,7 @@ func (ms *membership) observedPeers() []cluster.Peer {
 }
 
 // markDown sets Down on the peers for which dead is true.
-func markDown(peers []cluster.Peer, dead func(node string) bool) []cluster.Peer {
+func markDown(peers []stack.Peer, dead func(node string) bool) []stack.Peer {
 	for i := range peers {
 		peers[i].Down = peers[i].Down || dead(peers[i].ID)
 	}
@@ -105,7 +104,7 @@ func markDown(peers []cluster.Peer, dead func(node string) bool) []cluster.Peer 
 func (ms *membership) managers() []string {
 	ids := map[string]bool{}
 	for _, p := range ms.peers() {
-		if p.Role == stack.RoleManager {
+		if p.IsManager() {
 			ids[p.ID] = true
 		}
 	}

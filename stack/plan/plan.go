@@ -42,7 +42,7 @@ type Options struct {
 }
 
 // Action is what a step does.
-type Action string
+type Action = stack.StepAction
 
 // The actions.
 const (
@@ -56,7 +56,7 @@ const (
 )
 
 // Kind is what a step is about.
-type Kind string
+type Kind = stack.StepKind
 
 // The kinds.
 const (
@@ -69,31 +69,7 @@ const (
 
 // Step is one change. Steps are in the order in which they have to happen:
 // what is needed before what needs it, removals of users before what they use.
-type Step struct {
-	Action Action `json:"action,omitempty"` // empty in notes
-	Kind   Kind   `json:"kind"`
-	Name   string `json:"name"`           // key in the stack file
-	Cause  string `json:"cause"`          // "image redis:7 -> redis:8; environment LOG_LEVEL changed"
-	From   int    `json:"from,omitempty"` // replicas before (Scale, and Recreate when they change too)
-	To     int    `json:"to,omitempty"`   // replicas after (Scale, Create and Recreate)
-
-	// Hold, with Scale: tasks that exist stay, those that are made are of the new definition.
-	Hold bool `json:"-"`
-	// Resume, with Recreate: only tasks of older versions are replaced.
-	Resume bool `json:"-"`
-}
-
-// String is one line: "service web: recreate: image redis:7 -> redis:8".
-func (s Step) String() string {
-	parts := []string{string(s.Kind) + " " + s.Name}
-	if s.Action != "" {
-		parts = append(parts, string(s.Action))
-	}
-	if s.Cause != "" {
-		parts = append(parts, s.Cause)
-	}
-	return strings.Join(parts, ": ")
-}
+type Step = stack.Step
 
 // Plan is the result of Diff.
 type Plan struct {

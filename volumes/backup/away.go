@@ -50,7 +50,7 @@ func (s *Service) BackupAway(ctx context.Context, from Away, v volumes.Spec, rep
 }
 
 func (s *Service) backupAway(ctx context.Context, from Away, v volumes.Spec, repo string, mode Mode) (info Info, err error) {
-	if mode, err = mode.or(Pause); err != nil {
+	if mode, err = modeOr(mode, Pause); err != nil {
 		return info, err
 	}
 	engine, err := s.open(ctx, repo, true) // before anybody is quieted for nothing
@@ -96,7 +96,7 @@ func (s *Service) RestoreAway(ctx context.Context, to Away, repo, ref string, op
 }
 
 func (s *Service) restoreAway(ctx context.Context, to Away, repo, ref string, opt RestoreOptions) (Result, error) {
-	mode, err := opt.Mode.or(Stop)
+	mode, err := modeOr(opt.Mode, Stop)
 	if err != nil {
 		return Result{}, err
 	}
@@ -137,7 +137,7 @@ func (o RestoreOptions) spec(b Info) volumes.Spec {
 // as Restore does with one that is here.
 func (s *Service) Receive(ctx context.Context, in Incoming, tree io.Reader) (Result, error) {
 	var sum archive.Summary
-	mode, err := in.Mode.or(Stop)
+	mode, err := modeOr(in.Mode, Stop)
 	fill := func(dir string) (err error) {
 		sum, err = archive.Extract(ctx, tree, dir, nil)
 		return err

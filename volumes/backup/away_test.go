@@ -85,7 +85,7 @@ func TestVolumeOfAnotherNode(t *testing.T) {
 	}
 	checks, err := here.s.Verify(ctx, here.repo, "db")
 	here.ok(err)
-	if len(checks) != 1 || checks[0].Err != "" || b.Files == 0 || b.Stored == 0 {
+	if len(checks) != 1 || checks[0].Error != "" || b.Files == 0 || b.Stored == 0 {
 		t.Errorf("%+v %+v", b, checks)
 	}
 

@@ -4,52 +4,29 @@ import (
 	"context"
 	"io"
 	"log/slog"
-	"time"
 
+	"github.com/dhow-project/dhow/stack"
 	"github.com/dhow-project/dhow/volumes"
 )
 
 // Mode says what happens to the containers that use a volume meanwhile.
-type Mode string
+type Mode = stack.BackupMode
 
 // The modes.
 const (
-	Live  Mode = "live"  // they run on
-	Pause Mode = "pause" // they are frozen; the default
-	Stop  Mode = "stop"  // they are stopped and started again
+	Live  = stack.BackupLive  // they run on
+	Pause = stack.BackupPause // they are frozen; the default
+	Stop  = stack.BackupStop  // they are stopped and started again
 )
 
 // Info describes one backup in a repository.
-type Info struct {
-	ID      string            `json:"id"` // sorts by time within a volume
-	Volume  string            `json:"volume"`
-	Created time.Time         `json:"created"`
-	Mode    Mode              `json:"mode"`
-	Driver  string            `json:"driver,omitempty"`
-	Options map[string]string `json:"options,omitempty"`
-	Labels  map[string]string `json:"labels,omitempty"`
-	Files   int64             `json:"files"`  // entries of any type
-	Bytes   int64             `json:"bytes"`  // content before compression
-	Stored  int64             `json:"stored"` // bytes in the repository
-	// Warnings: what could not be kept as it was ("changed while it was read: log/a", sockets).
-	Warnings []string `json:"warnings,omitempty"`
-	Error    string   `json:"error,omitempty"` // List: why this backup cannot be used
-}
+type Info = stack.Backup
 
 // Check is the result of verifying one backup.
-type Check struct {
-	Info Info   `json:"info"`
-	Err  string `json:"error,omitempty"` // "" when it is intact
-}
+type Check = stack.BackupCheck
 
 // Result of a restore or an import.
-type Result struct {
-	Volume   string   `json:"volume"`
-	Backup   string   `json:"backup,omitempty"`
-	Files    int64    `json:"files"`
-	Bytes    int64    `json:"bytes"`
-	Warnings []string `json:"warnings,omitempty"`
-}
+type Result = stack.RestoreResult
 
 // Engine keeps backups in one repository.
 type Engine interface {

@@ -158,10 +158,10 @@ func checkRepo(f *fixture, dir string) {
 		return
 	}
 	for _, c := range checks {
-		if c.Err != "" {
-			f.t.Errorf("%s: %s", c.Info.ID, c.Err)
+		if c.Error != "" {
+			f.t.Errorf("%s: %s", c.Backup.ID, c.Error)
 		}
-		f.ok(os.RemoveAll(filepath.Join(dir, "repo/volumes/db", c.Info.ID)))
+		f.ok(os.RemoveAll(filepath.Join(dir, "repo/volumes/db", c.Backup.ID)))
 	}
 	// The next backup sweeps what the dead one left.
 	if _, err := f.s.Backup(ctx, "db", dir+"/repo", backup.Live); err != nil {

@@ -63,7 +63,7 @@ func (s *Service) Backup(ctx context.Context, volume, repo string, mode Mode) (I
 }
 
 func (s *Service) backup(ctx context.Context, volume, repo string, mode Mode) (info Info, err error) {
-	if mode, err = mode.or(Pause); err != nil {
+	if mode, err = modeOr(mode, Pause); err != nil {
 		return info, err
 	}
 	v, err := s.cfg.Volumes.Inspect(ctx, volume)
@@ -134,9 +134,9 @@ func (s *Service) Verify(ctx context.Context, repo, ref string) ([]Check, error)
 	}
 	checks := make([]Check, 0, len(list))
 	for _, b := range list {
-		c := Check{Info: b}
+		c := Check{Backup: b}
 		if err := engine.Verify(ctx, b); err != nil {
-			c.Err = err.Error()
+			c.Error = err.Error()
 		}
 		if err := ctx.Err(); err != nil {
 			return checks, err
@@ -177,7 +177,7 @@ func (s *Service) open(ctx context.Context, repo string, create bool) (Engine, e
 	return s.openKnown(ctx, open, repo, create)
 }
 
-func (m Mode) or(def Mode) (Mode, error) {
+func modeOr(m Mode, def Mode) (Mode, error) {
 	switch m {
 	case "":
 		return def, nil
@@ -201,7 +201,7 @@ func (s *Service) Restore(ctx context.Context, repo, ref string, opt RestoreOpti
 }
 
 func (s *Service) restore(ctx context.Context, repo, ref string, opt RestoreOptions) (res Result, err error) {
-	mode, err := opt.Mode.or(Stop)
+	mode, err := modeOr(opt.Mode, Stop)
 	if err != nil {
 		return res, err
 	}
@@ -268,7 +268,7 @@ func (s *Service) Export(ctx context.Context, volume string, w io.Writer, mode M
 // Send writes a volume's content as a tar.zst stream. Warnings say what could
 // not be kept as it was.
 func (s *Service) Send(ctx context.Context, volume string, w io.Writer, mode Mode) (warnings []string, err error) {
-	mode, err = mode.or(Pause)
+	mode, err = modeOr(mode, Pause)
 	if err == nil {
 		err = s.withTree(ctx, volume, mode, func(ctx context.Context, dir string) error {
 			sum, err := archive.Write(ctx, w, dir, nil)
@@ -286,7 +286,7 @@ func (s *Service) Send(ctx context.Context, volume string, w io.Writer, mode Mod
 // a tar archive (plain, gzip or zstd). Users are quieted for the exchange ("" is Stop).
 func (s *Service) Import(ctx context.Context, volume string, r io.Reader, mode Mode) (Result, error) {
 	var sum archive.Summary
-	mode, err := mode.or(Stop)
+	mode, err := modeOr(mode, Stop)
 	if err == nil {
 		err = s.into(ctx, volumes.Spec{Name: volume}, mode, func(dir string) (err error) {
 			sum, err = archive.Import(ctx, r, dir)

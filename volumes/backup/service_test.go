@@ -138,7 +138,7 @@ func TestBackupRestoreInPlace(t *testing.T) {
 	}
 	checks, err := f.s.Verify(ctx, f.repo, "db")
 	f.ok(err)
-	if len(checks) != 2 || checks[0].Err != "" || checks[1].Err != "" {
+	if len(checks) != 2 || checks[0].Error != "" || checks[1].Error != "" {
 		t.Errorf("%+v", checks)
 	}
 }
@@ -207,7 +207,7 @@ func TestDamage(t *testing.T) {
 		} {
 			f.ok(os.WriteFile(path, bad, 0o600))
 			checks, err := f.s.Verify(ctx, f.repo, "db")
-			if err != nil || len(checks) != 1 || checks[0].Err == "" {
+			if err != nil || len(checks) != 1 || checks[0].Error == "" {
 				t.Errorf("%s, %s: verify says %+v, %v", name, what, checks, err)
 			}
 			for _, as := range []string{"", "new"} {
@@ -232,7 +232,7 @@ func TestDamage(t *testing.T) {
 		t.Errorf("users were disturbed: %v", l)
 	}
 	checks, err := f.s.Verify(ctx, f.repo, "")
-	if err != nil || checks[0].Err != "" {
+	if err != nil || checks[0].Error != "" {
 		t.Errorf("%+v %v", checks, err)
 	}
 }
@@ -512,7 +512,7 @@ func TestConcurrent(t *testing.T) {
 	checks, err := f.s.Verify(ctx, f.repo, "")
 	f.ok(err)
 	for _, c := range checks {
-		if c.Err != "" {
+		if c.Error != "" {
 			t.Error(c)
 		}
 	}
