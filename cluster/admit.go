@@ -112,8 +112,8 @@ func (m *Manager) preview(a Admission) error {
 	if a.Node.Addr == "" {
 		return fmt.Errorf("join: the machine does not say where it can be reached: %w", runtime.ErrInvalid)
 	}
-	if err := checkFacts(a.Node); err != nil {
-		return fmt.Errorf("join: what the machine says of itself: %w", err)
+	if err := a.Node.CheckFacts(); err != nil {
+		return fmt.Errorf("join: what the machine says of itself: %w: %w", err, runtime.ErrInvalid)
 	}
 	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dhow-project/dhow/cluster/dispatch"
 	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/overlaynet"
 	"github.com/dhow-project/dhow/stack"
@@ -166,8 +165,8 @@ func TestDirectoriesOfManyNetworks(t *testing.T) {
 func BenchmarkDirectory(b *testing.B) {
 	snap := large(b).Snapshot()
 	for name, f := range map[string]func(){
-		"one change of a network":           func() { directoryOf(snap, "s007_net", []string{dispatch.EndpointKey("t00711")}) },
-		"one change of published ports":     func() { directoryOf(snap, "", []string{dispatch.EndpointKey("t00711")}) },
+		"one change of a network":           func() { directoryOf(snap, "s007_net", []string{stack.EndpointKey("t00711")}) },
+		"one change of published ports":     func() { directoryOf(snap, "", []string{stack.EndpointKey("t00711")}) },
 		"a network of 25 tasks":             func() { directoryOf(snap, "s007_net", nil) },
 		"published ports of 1,000 services": func() { directoryOf(snap, "", nil) },
 	} {

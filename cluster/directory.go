@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dhow-project/dhow/cluster/dispatch"
 	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -301,14 +300,14 @@ func (c core) topics(snap *state.Snapshot, list []state.Touched) map[string][]st
 		case state.TableTask:
 			out.task(t.Key, t.Networks, open)
 		case state.TableEndpoint:
-			out.add(t.Networks, dispatch.EndpointKey(state.ContainerOf(t.Key)))
+			out.add(t.Networks, stack.EndpointKey(state.ContainerOf(t.Key)))
 		case state.TableService:
-			out.add(t.Networks, dispatch.ServiceKey(t.Key))
+			out.add(t.Networks, stack.ServiceKey(t.Key))
 			if open {
-				out.add([]string{""}, dispatch.PublishedKey(t.Key))
+				out.add([]string{""}, stack.PublishedKey(t.Key))
 				if t.Outward {
 					for _, task := range snap.ServiceTasks(t.Stack, t.Key[len(t.Stack)+1:]) {
-						out.add([]string{""}, dispatch.EndpointKey(task.ID))
+						out.add([]string{""}, stack.EndpointKey(task.ID))
 					}
 				}
 			}
@@ -340,9 +339,9 @@ func (k topicKeys) task(id string, networks []string, open bool) {
 	if len(networks) == 0 {
 		return
 	}
-	k.add(networks, dispatch.EndpointKey(id))
+	k.add(networks, stack.EndpointKey(id))
 	if open {
-		k.add([]string{""}, dispatch.EndpointKey(id))
+		k.add([]string{""}, stack.EndpointKey(id))
 	}
 }
 
@@ -356,6 +355,6 @@ func (k topicKeys) node(snap *state.Snapshot, node string, open bool) {
 		k.task(t.ID, networks, open)
 	}
 	for _, e := range snap.NodeEndpoints(node) {
-		k.add([]string{e.Network}, dispatch.EndpointKey(e.ID))
+		k.add([]string{e.Network}, stack.EndpointKey(e.ID))
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/dhow-project/dhow/cluster"
-	"github.com/dhow-project/dhow/cluster/dispatch"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -125,7 +124,7 @@ func TestDirectoryOfANetwork(t *testing.T) {
 	if got := w.m.Topics(w.m.NodeID()); !slices.Equal(got, []string{"shop_default"}) {
 		t.Errorf("topics %q", got)
 	}
-	one := w.m.Directory("shop_default", []string{dispatch.EndpointKey(st.Tasks[0].ID), dispatch.EndpointKey("gone"), dispatch.ServiceKey("shop/web")})
+	one := w.m.Directory("shop_default", []string{stack.EndpointKey(st.Tasks[0].ID), stack.EndpointKey("gone"), stack.ServiceKey("shop/web")})
 	if len(one.Endpoints) != 1 || len(one.Services) != 1 {
 		t.Errorf("by keys: %+v", one)
 	}
@@ -143,7 +142,7 @@ func TestTouchedTopics(t *testing.T) {
 	_, err = w.m.EnterNetwork(t.Context(), stack.Endpoint{ID: "c1", Network: "mine", Node: w.m.NodeID(), Name: "box"})
 	must(t, err)
 	got := w.m.Core().Touched(before)
-	if len(got.Topics) != 1 || !slices.Equal(got.Topics["mine"], []string{dispatch.EndpointKey("c1")}) || got.Nodes[w.m.NodeID()] == nil {
+	if len(got.Topics) != 1 || !slices.Equal(got.Topics["mine"], []string{stack.EndpointKey("c1")}) || got.Nodes[w.m.NodeID()] == nil {
 		t.Errorf("got %+v", got)
 	}
 	before = w.m.Index()
@@ -151,7 +150,7 @@ func TestTouchedTopics(t *testing.T) {
 	w.until("stopped", func(st stack.Status) bool { return service(st, "web").Running == 0 })
 	got = w.m.Core().Touched(before)
 	for _, task := range st.Tasks {
-		if !slices.Contains(got.Topics["shop_default"], dispatch.EndpointKey(task.ID)) {
+		if !slices.Contains(got.Topics["shop_default"], stack.EndpointKey(task.ID)) {
 			t.Errorf("%s is not among %q", task.ID, got.Topics)
 		}
 	}

@@ -212,8 +212,8 @@ func (m *Manager) RemoveNode(ctx context.Context, ref string, force bool) error 
 // that does not know its address at the moment keeps the one it had: without
 // one it would not be looked after.
 func (m *Manager) Hello(ctx context.Context, facts stack.Node) error {
-	if err := checkFacts(facts); err != nil {
-		return fmt.Errorf("node %s: what it says of itself: %w", facts.ID, err)
+	if err := facts.CheckFacts(); err != nil {
+		return fmt.Errorf("node %s: what it says of itself: %w: %w", facts.ID, err, runtime.ErrInvalid)
 	}
 	if err := m.turn(ctx); err != nil {
 		return fmt.Errorf("node %s: %w", facts.ID, err)

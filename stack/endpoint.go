@@ -82,3 +82,12 @@ func (n Network) Spans() bool {
 	}
 	return n.Name != LocalNetwork && n.VNI != 0
 }
+
+// EndpointKey, ServiceKey and PublishedKey name a record of a directory.
+func EndpointKey(id string) string { return "endpoint/" + id }
+
+// ServiceKey is the key of a ServiceAddress by its Service.
+func ServiceKey(service string) string { return "service/" + service }
+
+// PublishedKey is the key of a Published by its Service.
+func PublishedKey(service string) string { return "published/" + service }

@@ -14,11 +14,9 @@ import (
 // Bounds of what a peer may send, far above what is of use.
 const (
 	maxReports     = 4096
-	maxTasks       = 100_000 // of one node
-	maxNames       = 20_000  // images, volumes
-	maxTopics      = 10_000  // of one node
-	maxRanges      = 1024
-	maxProblems    = 32
+	maxTasks       = 100_000  // of one node
+	maxNames       = 20_000   // images, volumes
+	maxTopics      = 10_000   // of one node
 	maxText        = 4096     // bytes of a name
 	maxMessageText = 16 << 10 // bytes of a status message
 	maxHealth      = 32       // bytes of a health
@@ -142,6 +140,8 @@ func checkStatus(s stack.TaskStatus) error {
 	return nil
 }
 
+// check bounds the inventory. Core.Hello validates d.Node, because invalid facts
+// must not end the session of a node that runs tasks.
 func (d *Description) check() error {
 	if len(d.Images) > maxNames || len(d.Volumes) > maxNames {
 		return fmt.Errorf("%d images, %d volumes: too many", len(d.Images), len(d.Volumes))
@@ -151,33 +151,6 @@ func (d *Description) check() error {
 			if !name(s) {
 				return fmt.Errorf("name of %d bytes", len(s))
 			}
-		}
-	}
-	n := d.Node
-	if len(n.Ranges) > maxRanges || len(n.Addrs) > maxRanges || len(n.Problems) > maxProblems {
-		return fmt.Errorf("%d ranges, %d addresses, %d problems: too many", len(n.Ranges), len(n.Addrs), len(n.Problems))
-	}
-	for _, s := range slices.Concat(n.Ranges, n.Addrs, n.Problems) {
-		if len(s) > maxText {
-			return fmt.Errorf("range, address or problem of %d bytes", len(s))
-		}
-	}
-	for _, s := range []string{n.ID, n.Hostname, n.Addr, n.DataAddr, n.Gossip, n.Version, n.Issuer, n.OS, n.Architecture} {
-		if len(s) > maxText {
-			return fmt.Errorf("field of %d bytes", len(s))
-		}
-	}
-	if len(n.EngineLabels) > maxText || len(n.Generic) > maxText || n.NanoCPUs < 0 || n.Memory < 0 {
-		return errors.New("resources or labels out of bounds")
-	}
-	for k, v := range n.EngineLabels {
-		if len(k) > maxText || len(v) > maxText {
-			return errors.New("engine label too long")
-		}
-	}
-	for k, v := range n.Generic {
-		if len(k) > maxText || v < 0 {
-			return errors.New("generic resource out of bounds")
 		}
 	}
 	return nil

@@ -53,15 +53,6 @@ type Touched struct {
 	Topics map[string][]string
 }
 
-// EndpointKey, ServiceKey and PublishedKey name a record of a directory.
-func EndpointKey(id string) string { return "endpoint/" + id }
-
-// ServiceKey is the key of a stack.ServiceAddress by its Service.
-func ServiceKey(service string) string { return "service/" + service }
-
-// PublishedKey is the key of a stack.Published by its Service.
-func PublishedKey(service string) string { return "published/" + service }
-
 // View is what every node knows of the cluster.
 type View struct {
 	Cluster  string          `json:"cluster,omitempty"` // ID

@@ -32,7 +32,7 @@ func TestTasksComeWithWhatTheyNeed(t *testing.T) {
 		c.move = func() {
 			st, svc := &stack.Stack{Name: "shop"}, &stack.Service{Name: "web"}
 			c.do(Touched{View: true}, func() { c.view.Networks = []stack.Network{{Name: "front", ID: "new"}} })
-			c.file("", &stack.Directory{Published: []stack.Published{{Service: "shop/web"}}}, PublishedKey("shop/web"))
+			c.file("", &stack.Directory{Published: []stack.Published{{Service: "shop/web"}}}, stack.PublishedKey("shop/web"))
 			c.place("n", task("t1", svc, st))
 		}
 		return c

@@ -186,7 +186,7 @@ func FuzzFromServer(f *testing.F) {
 		f.Fatal(err)
 	}
 	for _, m := range []fromServer{{Update: &parts[0]}, {Update: &update{Board: b.all(nil, buckets)}}, {Update: &update{Topics: []topicNews{
-		{Topic: "net", Of: 4, News: &news{Clear: []int{0, 3}, Gone: []string{EndpointKey("t")}, Items: []notice{{Key: ServiceKey("a/b"), Data: []byte(`{"service":"a/b"}`)}}}}, {Topic: "x", End: true},
+		{Topic: "net", Of: 4, News: &news{Clear: []int{0, 3}, Gone: []string{stack.EndpointKey("t")}, Items: []notice{{Key: stack.ServiceKey("a/b"), Data: []byte(`{"service":"a/b"}`)}}}}, {Topic: "x", End: true},
 	}}}, {Ack: &ack{1, DefaultTerms(1)}}, {Bye: &bye{Leader: "x"}}, {Welcome: &welcome{protocol, DefaultTerms(5)}}} {
 		data, err := json.Marshal(m)
 		if err != nil {

@@ -129,13 +129,13 @@ func records(d *stack.Directory) []item {
 	}
 	out := make([]item, 0, len(d.Endpoints)+len(d.Services)+len(d.Published))
 	for i := range d.Endpoints {
-		out = append(out, item{key: EndpointKey(d.Endpoints[i].ID), record: &d.Endpoints[i]})
+		out = append(out, item{key: stack.EndpointKey(d.Endpoints[i].ID), record: &d.Endpoints[i]})
 	}
 	for i := range d.Services {
-		out = append(out, item{key: ServiceKey(d.Services[i].Service), record: &d.Services[i]})
+		out = append(out, item{key: stack.ServiceKey(d.Services[i].Service), record: &d.Services[i]})
 	}
 	for i := range d.Published {
-		out = append(out, item{key: PublishedKey(d.Published[i].Service), record: &d.Published[i]})
+		out = append(out, item{key: stack.PublishedKey(d.Published[i].Service), record: &d.Published[i]})
 	}
 	return out
 }

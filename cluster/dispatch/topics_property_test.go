@@ -38,11 +38,11 @@ func keyOf(key string) string {
 	name := key[len("x/"):]
 	switch key[0] {
 	case 'e':
-		return EndpointKey(name)
+		return stack.EndpointKey(name)
 	case 's':
-		return ServiceKey(name)
+		return stack.ServiceKey(name)
 	}
-	return PublishedKey(name)
+	return stack.PublishedKey(name)
 }
 
 // TestDirectoriesShowTheState: whatever changes, however often the leader

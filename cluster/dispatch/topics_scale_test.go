@@ -132,7 +132,7 @@ func (c *crowd) readers(network string) (out []*desk) {
 // network know.
 func (c *crowd) change(t testing.TB, r *reign, network string, i int) {
 	d := with(c.core.directories[network], i, func(e *stack.Endpoint) { e.Ready = !e.Ready })
-	c.core.file(network, d, EndpointKey(d.Endpoints[i].ID))
+	c.core.file(network, d, stack.EndpointKey(d.Endpoints[i].ID))
 	if err := r.spread(); err != nil {
 		t.Fatal(err)
 	}
@@ -192,7 +192,7 @@ func BenchmarkDirectoryChange(b *testing.B) {
 	for b.Loop() {
 		e := &c.core.directories["net-000"].Endpoints[3]
 		e.Ready = !e.Ready
-		if _, err := r.topics.spread(Touched{Topics: map[string][]string{"net-000": {EndpointKey(e.ID)}}}); err != nil {
+		if _, err := r.topics.spread(Touched{Topics: map[string][]string{"net-000": {stack.EndpointKey(e.ID)}}}); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -208,7 +208,7 @@ func BenchmarkDirectoryTaken(b *testing.B) {
 			for i := 0; b.Loop(); i++ {
 				e := d.Endpoints[i%size]
 				e.Ready = i/size%2 == 1
-				f.set(&stack.Directory{Endpoints: []stack.Endpoint{e}}, []string{EndpointKey(e.ID)})
+				f.set(&stack.Directory{Endpoints: []stack.Endpoint{e}}, []string{stack.EndpointKey(e.ID)})
 			}
 		})
 	}

@@ -57,7 +57,7 @@ func TestDirectoriesFollowTheState(t *testing.T) {
 			shown := c.Directory("shop_front")
 
 			d = with(d, 7, func(e *stack.Endpoint) { e.Ready = false })
-			at := core.file("shop_front", d, EndpointKey("t0007"))
+			at := core.file("shop_front", d, stack.EndpointKey("t0007"))
 			eventually(t, "one container's change is told", same("shop_front", d))
 			if shown.Endpoints[7].Ready != true {
 				t.Error("a directory was changed in place")
@@ -77,7 +77,7 @@ func TestDirectoriesFollowTheState(t *testing.T) {
 
 			d = directory(39)
 			d.Services, d.Published = nil, []stack.Published{{Service: "shop/web", Ports: []stack.Port{{HostPort: 80, ContainerPort: 80}}}}
-			core.file("shop_front", d, EndpointKey("t0007"), EndpointKey("t0039"), ServiceKey("shop/web"), PublishedKey("shop/web"))
+			core.file("shop_front", d, stack.EndpointKey("t0007"), stack.EndpointKey("t0039"), stack.ServiceKey("shop/web"), stack.PublishedKey("shop/web"))
 			eventually(t, "what goes is gone", same("shop_front", d))
 			core.subscribe("n1", "other")
 			eventually(t, "the network that the node has left is forgotten", func() bool { return c.Directory("shop_front") == nil })
@@ -108,7 +108,7 @@ func TestDirectoriesOutliveTheLeader(t *testing.T) {
 		t.Error("a reign ended by itself")
 	}
 	d = with(d, 9, func(e *stack.Endpoint) { e.IPv4 = "10.1.9.9" })
-	core.file("shop_front", d, EndpointKey("t0009"))
+	core.file("shop_front", d, stack.EndpointKey("t0009"))
 	w.lead("m2", core)
 	eventually(t, "the next leader tells what has changed", func() bool { return cmp.Equal(d, c.Directory("shop_front")) })
 	if c.Directory("idle") != idle {
@@ -181,7 +181,7 @@ func TestAChangeIsToldToItsReadersOnly(t *testing.T) {
 	for i := range 20 {
 		d = with(d, i, func(e *stack.Endpoint) { e.Ready = !e.Ready })
 		changed, began := c1.Changed(), time.Now()
-		core.file("shop_front", d, EndpointKey(d.Endpoints[i].ID))
+		core.file("shop_front", d, stack.EndpointKey(d.Endpoints[i].ID))
 		<-changed
 		longest = max(longest, time.Since(began))
 		if c1.Directory("shop_front").Endpoints[i].Ready {

@@ -338,7 +338,7 @@ func TestRangesAreFew(t *testing.T) {
 	for i := range 5000 {
 		list = append(list, netip.PrefixFrom(netip.AddrFrom4([4]byte{11, byte(i >> 8), byte(i), 1}), 32))
 	}
-	if got := widestRanges(list); len(got) != maxRanges || !slices.Contains(got, "10.1.0.0/16") {
+	if got := widestRanges(list); len(got) != stack.MaxNodeRanges || !slices.Contains(got, "10.1.0.0/16") {
 		t.Errorf("%d ranges", len(got))
 	}
 }

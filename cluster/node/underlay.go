@@ -48,9 +48,6 @@ func (ms *membership) dataAddr(m *memberRecord) string {
 	return a.Unmap().WithZone("").String()
 }
 
-// maxRanges bounds the ranges that a node reports. The widest are kept.
-const maxRanges = 512
-
 // fillUnderlay sets n's data path address and MTU, and the host's ranges and addresses.
 func (ms *membership) fillUnderlay(n *stack.Node, m *memberRecord) {
 	if m != nil {
@@ -69,9 +66,6 @@ func (ms *membership) fillUnderlay(n *stack.Node, m *memberRecord) {
 	n.Addrs = ms.ownAddrs()
 }
 
-// maxAddrs bounds the host addresses that a node reports.
-const maxAddrs = 64
-
 // ownAddrs returns the host's addresses, sorted. After a read error the list is
 // incomplete until the next change.
 func (ms *membership) ownAddrs() []string {
@@ -85,7 +79,7 @@ func (ms *membership) ownAddrs() []string {
 	slices.SortFunc(list, netip.Addr.Compare)
 	list = slices.Compact(list)
 	var out []string
-	for _, a := range list[:min(len(list), maxAddrs)] {
+	for _, a := range list[:min(len(list), stack.MaxNodeAddrs)] {
 		out = append(out, a.String())
 	}
 	return out
@@ -99,12 +93,6 @@ func (ms *membership) fillFacts(n *stack.Node) {
 	}
 }
 
-// Limits on the problems that a node reports. Managers reject more.
-const (
-	maxProblems = 32
-	maxProblem  = 1000 // bytes
-)
-
 // sanitizeProblems makes each problem one printable line, and sorts and bounds the list.
 func sanitizeProblems(list []string) []string {
 	var out []string
@@ -115,14 +103,14 @@ func sanitizeProblems(list []string) []string {
 			}
 			return r
 		}, s)
-		if len(s) > maxProblem {
-			s = strings.ToValidUTF8(s[:maxProblem-3], "") + "..."
+		if len(s) > stack.MaxNodeProblemSize {
+			s = strings.ToValidUTF8(s[:stack.MaxNodeProblemSize-3], "") + "..."
 		}
 		out = append(out, s)
 	}
 	slices.Sort(out)
 	out = slices.Compact(out)
-	return out[:min(len(out), maxProblems)]
+	return out[:min(len(out), stack.MaxNodeProblems)]
 }
 
 // widestRanges drops ranges that others contain, keeps the widest of the rest up to
@@ -137,7 +125,7 @@ func widestRanges(list []netip.Prefix) []string {
 	})
 	wide := list[:0]
 	for _, p := range list {
-		if len(wide) < maxRanges && !slices.ContainsFunc(wide, func(w netip.Prefix) bool { return w.Overlaps(p) }) {
+		if len(wide) < stack.MaxNodeRanges && !slices.ContainsFunc(wide, func(w netip.Prefix) bool { return w.Overlaps(p) }) {
 			wide = append(wide, p)
 		}
 	}
