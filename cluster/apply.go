@@ -3,13 +3,11 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/dhow-project/dhow/cluster/schedule"
 	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
@@ -40,7 +38,7 @@ func (m *Manager) ApplyStack(ctx context.Context, s stack.Stack, opt plan.Option
 // them. The loop brings about what was wished for; this does not wait for it.
 func (m *Manager) Deploy(ctx context.Context, d Deployment) (*plan.Plan, uint64, error) {
 	s := d.Stack
-	if err := check(s); err != nil {
+	if err := s.Validate(); err != nil {
 		return nil, 0, fmt.Errorf("stack %s: %w: %w", s.Name, runtime.ErrInvalid, err)
 	}
 	pins := maps.Clone(d.Pins)
@@ -130,18 +128,6 @@ func (m *Manager) apply(ctx context.Context, snap *state.Snapshot, d Deployment,
 	return p, index, nil
 }
 
-func check(s stack.Stack) error {
-	errs := []error{s.Validate()}
-	for _, name := range s.ServiceNames() {
-		for _, expr := range s.Services[name].Deploy.Constraints {
-			if err := schedule.CheckConstraint(expr); err != nil {
-				errs = append(errs, fmt.Errorf("service %s: %w", name, err))
-			}
-		}
-	}
-	return errors.Join(errs...)
-}
-
 // plan compares s with the state. What the stack's services are wished to do by
 // a person (stopped, removed containers) is a step too.
 func (m *Manager) plan(snap *state.Snapshot, s stack.Stack, opt plan.Options) (*plan.Plan, error) {
@@ -157,7 +143,9 @@ func (m *Manager) plan(snap *state.Snapshot, s stack.Stack, opt plan.Options) (*
 		return nil, fmt.Errorf("list volumes: %w", err)
 	}
 	if old, ok := assemble(snap, s.Name); ok {
+		have.Desired = map[string]stack.Desired{}
 		for _, sv := range snap.Services(s.Name) {
+			have.Desired[sv.Name] = sv.Desired
 			if sv.Removing {
 				delete(old.Services, sv.Name)
 			}
@@ -165,34 +153,7 @@ func (m *Manager) plan(snap *state.Snapshot, s stack.Stack, opt plan.Options) (*
 		have.Stack = &old
 		have.Kept = keptTasks(snap, s.Name)
 	}
-	p := plan.Diff(s, have, opt)
-	if !opt.NoStart {
-		addStarts(snap, p, s, opt)
-	}
-	return p, nil
-}
-
-// addStarts adds what a comparison of definitions cannot see: services whose
-// containers a person took away or stopped behind the cluster's back.
-func addStarts(snap *state.Snapshot, p *plan.Plan, s stack.Stack, opt plan.Options) {
-	for _, name := range opt.Chosen(s) {
-		sv := snap.Service(s.Name, name)
-		if _, has := p.Step(plan.Service, name); has || sv == nil {
-			continue
-		}
-		cause := ""
-		if sv.Desired != stack.DesiredRun {
-			cause = "is not to run: " + string(sv.Desired)
-		}
-		for _, t := range snap.ServiceTasks(s.Name, name) {
-			if byHand(t) {
-				cause = fmt.Sprintf("%s.%d was %s", name, t.Slot, stack.StoppedByHand)
-			}
-		}
-		if cause != "" {
-			p.Steps = append(p.Steps, plan.Step{Action: plan.Start, Kind: plan.Service, Name: name, Cause: cause})
-		}
-	}
+	return plan.Diff(s, have, opt), nil
 }
 
 // keptTasks counts the tasks that --no-recreate has kept, by service.
@@ -207,10 +168,6 @@ func keptTasks(snap *state.Snapshot, name string) map[string]int {
 		}
 	}
 	return kept
-}
-
-func byHand(t *stack.Task) bool {
-	return t.Status.State == stack.TaskReady && t.Status.Message == stack.StoppedByHand
 }
 
 // applyChanges turns a plan into the changes of one command.
@@ -281,7 +238,7 @@ func serviceChanges(snap *state.Snapshot, p *plan.Plan, opt plan.Options, name s
 		return changes
 	}
 	for _, t := range snap.ServiceTasks(p.Stack.Name, name) {
-		if step.Action == plan.Restart || t.Status.State == stack.TaskFailed || t.Desired == stack.DesiredStop || byHand(t) {
+		if step.Action == plan.Restart || t.Status.State == stack.TaskFailed || t.Desired == stack.DesiredStop || t.Status.StoppedByHand() {
 			changes = append(changes, wake(t)...)
 		}
 	}

@@ -156,7 +156,7 @@ func (c *controller) start(sv *state.Service, named bool) {
 	c.wish(sv, stack.DesiredRun)
 	for _, t := range c.snap.ServiceTasks(c.stack, sv.Name) {
 		ended := t.Status.State == stack.TaskCompleted || t.Status.State == stack.TaskFailed
-		if t.Desired == stack.DesiredStop && (named || t.Status.State != stack.TaskCompleted) || named && ended || byHand(t) {
+		if t.Desired == stack.DesiredStop && (named || t.Status.State != stack.TaskCompleted) || named && ended || t.Status.StoppedByHand() {
 			c.changes = append(c.changes, wake(t)...)
 		}
 	}
@@ -188,7 +188,7 @@ func samePointee[T comparable](a, b *T) bool {
 func (c *controller) anyUp(sv *state.Service) bool {
 	return slices.ContainsFunc(c.snap.ServiceTasks(c.stack, sv.Name), func(t *stack.Task) bool {
 		s := t.Status
-		return t.Node != "" && s.State < stack.TaskCompleted && !(s.State == stack.TaskReady && (s.Followed == stack.DesiredStop || s.Followed == stack.DesiredCreate || byHand(t)))
+		return t.Node != "" && s.State < stack.TaskCompleted && !(s.State == stack.TaskReady && (s.Followed == stack.DesiredStop || s.Followed == stack.DesiredCreate || t.Status.StoppedByHand()))
 	})
 }
 

@@ -124,3 +124,7 @@ func (t *Task) AnonymousVolumes() []string {
 	slices.Sort(names)
 	return slices.Compact(names)
 }
+
+// StoppedByHand reports whether a user stopped the container directly, without
+// going through its service.
+func (s *TaskStatus) StoppedByHand() bool { return s.State == TaskReady && s.Message == StoppedByHand }

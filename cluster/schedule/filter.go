@@ -52,12 +52,6 @@ func (f *Filter) Miss(n *stack.Node) string {
 // is Filter.Miss for one node; for many, make the Filter once.
 func Fits(s *stack.Service, n *stack.Node) string { return NewFilter(s).Miss(n) }
 
-// CheckConstraint reports what is wrong with a placement constraint.
-func CheckConstraint(expr string) error {
-	_, err := stack.ParseConstraint(expr)
-	return err
-}
-
 // runs says whether a node runs programs of a platform ("linux/arm64/v8"; the
 // variant is not looked at). What the node does not tell of itself is no reason against it.
 func runs(platform string, n *stack.Node) bool {

@@ -241,7 +241,7 @@ func change[T comparable](what string, a, b T) []string {
 // mapCauses names the keys that were added, removed or changed; never values.
 func mapCauses(what string, old, want map[string]string) []string {
 	var causes []string
-	for _, key := range sortedKeys(old, want) {
+	for _, key := range keysOfBoth(old, want) {
 		o, had := old[key]
 		w, has := want[key]
 		switch {

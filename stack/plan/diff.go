@@ -227,7 +227,25 @@ func (d *differ) idle(name string) string {
 			causes = append(causes, fmt.Sprintf("%d %s", c.n, c.word))
 		}
 	}
+	if len(causes) == 0 && !d.opt.NoStart {
+		return d.halted(name)
+	}
 	return strings.Join(causes, ", ")
+}
+
+// halted finds the reasons for a start that the desired state of the tasks does
+// not show: a container was stopped directly, or the service's containers were
+// removed or only created.
+func (d *differ) halted(name string) (cause string) {
+	if desired, ok := d.have.Desired[name]; ok && desired != stack.DesiredRun {
+		cause = "is not to run: " + string(desired)
+	}
+	for i := range d.have.Tasks {
+		if t := &d.have.Tasks[i]; t.Service == name && t.Status.StoppedByHand() {
+			cause = fmt.Sprintf("%s.%d was %s", name, t.Slot, stack.StoppedByHand)
+		}
+	}
+	return cause
 }
 
 // restartDependents adds what a recreated service does to others: those that

@@ -13,6 +13,8 @@ import (
 type Snapshot struct {
 	Stack *stack.Stack // as last applied (definitions, not resolved subnets); nil when there is none
 	Tasks []stack.Task // of this stack, any state
+	// Desired is the desired state of each service; one that is missing is to run.
+	Desired map[string]stack.Desired
 	// Real names of all networks and volumes, for external ones; nil: existence is not checked.
 	Networks map[string]bool
 	Volumes  map[string]bool

@@ -148,3 +148,19 @@ func TestSecretsStaySecret(t *testing.T) {
 		t.Fatal(out)
 	}
 }
+
+func TestHaltedServicesAreStarted(t *testing.T) {
+	one := stack.Service{Container: stack.ContainerSpec{Image: "x"}, Replicas: 1}
+	s := named(stack.Stack{Services: map[string]stack.Service{"cache": one, "db": one, "web": one}})
+	have := Snapshot{
+		Stack:   &s,
+		Desired: map[string]stack.Desired{"cache": stack.DesiredRun, "db": stack.DesiredRemove},
+		Tasks:   []stack.Task{{Service: "web", Slot: 1, Desired: stack.DesiredRun, Status: stack.TaskStatus{State: stack.TaskReady, Message: stack.StoppedByHand}}},
+	}
+	const db, web = "service db: start: is not to run: remove\n", "service web: start: web.1 was " + stack.StoppedByHand + "\n"
+	for want, opt := range map[string]Options{db + web: {}, web: {Services: []string{"web"}}, "no changes\n": {NoStart: true}} {
+		if got := Diff(s, have, opt).String(); got != want {
+			t.Errorf("%+v: got\n%swant\n%s", opt, got, want)
+		}
+	}
+}

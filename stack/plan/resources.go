@@ -26,18 +26,18 @@ func (d *differ) resources() {
 	if len(d.opt.Services) > 0 {
 		d.dropUnused()
 	}
-	for _, key := range sortedKeys(d.want.Networks, d.old.Networks) {
+	for _, key := range keysOfBoth(d.want.Networks, d.old.Networks) {
 		d.network(key)
 	}
-	for _, key := range sortedKeys(d.want.Volumes, d.old.Volumes) {
+	for _, key := range keysOfBoth(d.want.Volumes, d.old.Volumes) {
 		d.volume(key)
 	}
-	for _, key := range sortedKeys(d.want.Secrets, d.old.Secrets) {
+	for _, key := range keysOfBoth(d.want.Secrets, d.old.Secrets) {
 		want, wanted := d.want.Secrets[key]
 		old, exists := d.old.Secrets[key]
 		d.file(Secret, key, wanted, exists, fileCause(old.Name, want.Name, old.External, want.External, old.Hash() != want.Hash(), old.Labels, want.Labels))
 	}
-	for _, key := range sortedKeys(d.want.Configs, d.old.Configs) {
+	for _, key := range keysOfBoth(d.want.Configs, d.old.Configs) {
 		want, wanted := d.want.Configs[key]
 		old, exists := d.old.Configs[key]
 		d.file(Config, key, wanted, exists, fileCause(old.Name, want.Name, old.External, want.External, old.Hash() != want.Hash(), old.Labels, want.Labels))
@@ -244,7 +244,8 @@ func order(s stack.Stack) []string {
 	return slices.Concat(levels...)
 }
 
-func sortedKeys[T any](a, b map[string]T) []string {
+// keysOfBoth returns the sorted union of the keys of two maps.
+func keysOfBoth[T any](a, b map[string]T) []string {
 	keys := append(slices.Collect(maps.Keys(a)), slices.Collect(maps.Keys(b))...)
 	slices.Sort(keys)
 	return slices.Compact(keys)
