@@ -20,8 +20,8 @@ type Admission struct {
 	Availability stack.Availability `json:"availability,omitempty"`
 }
 
-// Papers are what a node needs to be one.
-type Papers struct {
+// Certificates are what a node needs to be one.
+type Certificates struct {
 	Cluster     string     `json:"cluster"`
 	Node        string     `json:"node"`
 	Role        stack.Role `json:"role"`
@@ -42,46 +42,46 @@ type Contact struct {
 
 // Admit makes a machine that shows a join token a node of this cluster. One that
 // asks again with the same key, because it has not heard the answer, is the same node.
-func (m *Manager) Admit(ctx context.Context, a Admission) (Papers, error) {
+func (m *Manager) Admit(ctx context.Context, a Admission) (Certificates, error) {
 	if err := m.preview(a); err != nil {
-		return Papers{}, err
+		return Certificates{}, err
 	}
 	if err := m.turn(ctx); err != nil {
-		return Papers{}, fmt.Errorf("join: %w", err)
+		return Certificates{}, fmt.Errorf("join: %w", err)
 	}
 	defer m.write.Unlock()
 	c, err := m.open()
 	if err != nil {
-		return Papers{}, err
+		return Certificates{}, err
 	}
 	role, err := m.roleOf(c, a.Token) // it may have been replaced since
 	if err != nil {
-		return Papers{}, err
+		return Certificates{}, err
 	}
 	if err := checkSpec(NodeSpec{Role: role, Availability: a.Availability}); err != nil {
-		return Papers{}, fmt.Errorf("join: %w", err)
+		return Certificates{}, fmt.Errorf("join: %w", err)
 	}
 	key, err := identity.RequestKey(a.CSR)
 	if err != nil {
-		return Papers{}, fmt.Errorf("join: %w: %w", runtime.ErrInvalid, err)
+		return Certificates{}, fmt.Errorf("join: %w: %w", runtime.ErrInvalid, err)
 	}
 	snap := m.store.Snapshot()
 	n := withFacts(joiner(snap, key, role), a.Node)
 	n.Availability, n.Issuer = a.Availability, c.CA.Digest
 	if n.Number == 0 {
 		if n.Number, err = pickNumber(snap.Cluster(), snap.Nodes(), meshOf(snap)); err != nil {
-			return Papers{}, fmt.Errorf("join: %w", err)
+			return Certificates{}, fmt.Errorf("join: %w", err)
 		}
 	}
 	if err := cmp.Or(mayHaveRole(snap, &n), mayStore(snap, &n, max(a.Node.Format, 1))); err != nil {
-		return Papers{}, fmt.Errorf("join: %w", err)
+		return Certificates{}, fmt.Errorf("join: %w", err)
 	}
-	p, err := m.papers(c, &n, a.CSR)
+	p, err := m.issueCertificates(c, &n, a.CSR)
 	if err != nil {
-		return Papers{}, fmt.Errorf("join: %w", err)
+		return Certificates{}, fmt.Errorf("join: %w", err)
 	}
 	if _, err := m.propose(ctx, []state.Change{{Node: &n}}); err != nil {
-		return Papers{}, fmt.Errorf("join: %w", err)
+		return Certificates{}, fmt.Errorf("join: %w", err)
 	}
 	m.formats.set(n.ID, a.Node.Format)
 	m.log.Info("node admitted", "node", n.ID, "host", n.Hostname, "role", role, "addr", n.Addr)
@@ -136,32 +136,32 @@ func (m *Manager) roleOf(c *state.Cluster, token string) (stack.Role, error) {
 	return "", fmt.Errorf("the join token is not one of this cluster, or was replaced; `dhow swarm join-token worker` on a manager shows the present one: %w", runtime.ErrForbidden)
 }
 
-// Renew gives a node new papers, for the role that it has now.
-func (m *Manager) Renew(_ context.Context, node string, csr []byte) (Papers, error) {
+// Renew gives a node new certificates, for the role that it has now.
+func (m *Manager) Renew(_ context.Context, node string, csr []byte) (Certificates, error) {
 	c, err := m.open()
 	if err != nil {
-		return Papers{}, err
+		return Certificates{}, err
 	}
 	n := m.store.Snapshot().Node(node)
 	if n == nil {
-		return Papers{}, fmt.Errorf("node %s is not of this cluster: %w", node, runtime.ErrForbidden)
+		return Certificates{}, fmt.Errorf("node %s is not of this cluster: %w", node, runtime.ErrForbidden)
 	}
 	if n.Role == stack.RoleWorker && m.reachable()[node] {
-		return Papers{}, fmt.Errorf("node %s still has a vote: %w", name(n), runtime.ErrUnavailable)
+		return Certificates{}, fmt.Errorf("node %s still has a vote: %w", name(n), runtime.ErrUnavailable)
 	}
-	p, err := m.papers(c, n, csr)
+	p, err := m.issueCertificates(c, n, csr)
 	if err != nil {
 		return p, fmt.Errorf("renew the certificate of %s: %w", name(n), err)
 	}
 	return p, nil
 }
 
-func (m *Manager) papers(c *state.Cluster, n *stack.Node, csr []byte) (Papers, error) {
+func (m *Manager) issueCertificates(c *state.Cluster, n *stack.Node, csr []byte) (Certificates, error) {
 	ca, err := m.openCA(c)
 	if err != nil {
-		return Papers{}, err
+		return Certificates{}, err
 	}
-	p := Papers{Cluster: c.ID, Node: n.ID, Role: n.Role, Roots: ca.Roots, Managers: m.managers()}
+	p := Certificates{Cluster: c.ID, Node: n.ID, Role: n.Role, Roots: ca.Roots, Managers: m.managers()}
 	validity := c.Settings.CertExpiry
 	if validity == 0 {
 		validity = identity.DefaultValidity

@@ -11,9 +11,9 @@ import (
 	"github.com/dhow-project/dhow/cluster/state"
 )
 
-// Life tells what is known of the nodes' lives.
-type Life interface {
-	Look() func(node string) Sighting // what is known now
+// Liveness tells what is known of the nodes' lives.
+type Liveness interface {
+	Observe() func(node string) Observation // what is known now
 	Terms() (lease, heartbeat time.Duration)
 	Changed() <-chan struct{} // closed at the next change; a word of a node is none
 	Recall(node string)       // makes a node that was stored to be down call again, if it can
@@ -101,7 +101,7 @@ func (m *Manager) lead(ctx context.Context) error {
 	g.Go(func() error { return m.finishRotation(ctx) })
 	g.Go(func() error { return m.followHistory(ctx) })
 	g.Go(func() error { return m.followFormat(ctx) })
-	if m.cfg.Life != nil {
+	if m.cfg.Liveness != nil {
 		g.Go(func() error { return m.watchLife(ctx) })
 	}
 	for _, duty := range m.cfg.Duties {
@@ -153,10 +153,10 @@ func (m *Manager) follow(ctx context.Context, what string, step func(*state.Snap
 
 // watchLife stores which nodes are down.
 func (m *Manager) watchLife(ctx context.Context) error {
-	v := vigil{self: m.node, leads: time.Now()}
+	v := failureDetector{self: m.node, leads: time.Now()}
 	for {
-		v.lease, v.heartbeat = m.cfg.Life.Terms()
-		changed, life := m.store.Changed(), m.cfg.Life.Changed()
+		v.lease, v.heartbeat = m.cfg.Liveness.Terms()
+		changed, life := m.store.Changed(), m.cfg.Liveness.Changed()
 		again, err := m.judge(ctx, v)
 		if err != nil {
 			return err
@@ -167,12 +167,12 @@ func (m *Manager) watchLife(ctx context.Context) error {
 	}
 }
 
-func (m *Manager) judge(ctx context.Context, v vigil) (time.Time, error) {
+func (m *Manager) judge(ctx context.Context, v failureDetector) (time.Time, error) {
 	if err := m.turn(ctx); err != nil {
 		return time.Time{}, err
 	}
 	defer m.write.Unlock()
-	down, gone, again := v.judge(m.store.Snapshot().Nodes(), m.cfg.Life.Look(), time.Now())
+	down, gone, again := v.judge(m.store.Snapshot().Nodes(), m.cfg.Liveness.Observe(), time.Now())
 	var changes []state.Change
 	for _, n := range down {
 		m.log.Warn("node is down", "node", n.ID, "host", n.Hostname, "why", n.Message, "fenced", n.Fenced)
@@ -187,7 +187,7 @@ func (m *Manager) judge(ctx context.Context, v vigil) (time.Time, error) {
 	}
 	for _, n := range down {
 		if !n.Fenced { // a link that was gone for a moment only has not ended its session
-			m.cfg.Life.Recall(n.ID)
+			m.cfg.Liveness.Recall(n.ID)
 		}
 	}
 	return again, nil

@@ -7,25 +7,25 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Sighting is what is known of a node's life at a moment.
-type Sighting struct {
+// Observation is what is known of a node's life at a moment.
+type Observation struct {
 	Heard     time.Time // last word over its session; zero: none since this manager leads
 	LeaseEnds time.Time // when its node gives up by itself at the latest; zero: no session since this manager leads
-	Gossip    Rumour
+	Gossip    GossipState
 }
 
-// Rumour is what the nodes tell each other of one.
-type Rumour int
+// GossipState is what the nodes tell each other of one.
+type GossipState int
 
 // The rumours.
 const (
-	NoRumour Rumour = iota
-	RumourAlive
-	RumourDead
+	GossipUnknown GossipState = iota
+	GossipAlive
+	GossipDead
 )
 
-// vigil is what judging the nodes' life needs beside the sightings.
-type vigil struct {
+// failureDetector is what judging the nodes' life needs beside the sightings.
+type failureDetector struct {
 	self      string
 	leads     time.Time     // since when this manager leads
 	lease     time.Duration // of sessions
@@ -47,7 +47,7 @@ const joinPatience = time.Hour
 // Who has been admitted and never called is gone after joinPatience.
 //
 // A node that is down is fenced when its own lease has certainly ended too.
-func (v vigil) judge(nodes []*stack.Node, seen func(string) Sighting, now time.Time) (changed, gone []*stack.Node, again time.Time) {
+func (v failureDetector) judge(nodes []*stack.Node, seen func(string) Observation, now time.Time) (changed, gone []*stack.Node, again time.Time) {
 	for _, n := range nodes {
 		if n.ID == v.self || n.Addr == "" {
 			continue
@@ -79,7 +79,7 @@ func (v vigil) judge(nodes []*stack.Node, seen func(string) Sighting, now time.T
 			silent = v.leads
 		}
 		patience := v.lease
-		if s.Gossip == RumourDead {
+		if s.Gossip == GossipDead {
 			patience = 2 * v.heartbeat
 			if s.Heard.IsZero() {
 				patience = 0
@@ -93,7 +93,7 @@ func (v vigil) judge(nodes []*stack.Node, seen func(string) Sighting, now time.T
 		c := *n
 		c.Down, c.Since = true, now.UnixNano()
 		c.Message = "has not called for " + now.Sub(silent).Round(100*time.Millisecond).String()
-		if s.Gossip == RumourDead {
+		if s.Gossip == GossipDead {
 			c.Message = "does not answer the other nodes"
 		}
 		changed = append(changed, &c)
@@ -104,7 +104,7 @@ func (v vigil) judge(nodes []*stack.Node, seen func(string) Sighting, now time.T
 
 // fence is when a node has ended its exclusive tasks by itself at the latest. A
 // manager before this one may have granted a lease just before this one led.
-func (v vigil) fence(s Sighting) time.Time {
+func (v failureDetector) fence(s Observation) time.Time {
 	end := v.leads.Add(v.lease + v.lease/10)
 	if s.LeaseEnds.After(end) {
 		return s.LeaseEnds

@@ -28,7 +28,7 @@ type Config struct {
 	Join      bool                   // without a state of its own: wait for the leader to send it
 	Seal      Sealer                 // nil: with keys of its own beside the state
 	SealKeys  func() ([]byte, error) // what lets another manager open what is sealed
-	Life      Life                   // nil: no node is ever found to be down
+	Liveness  Liveness               // nil: no node is ever found to be down
 	Duties    []Duty                 // of others, while this manager leads
 	Lease     time.Duration          // of the nodes' sessions
 	Heartbeat time.Duration

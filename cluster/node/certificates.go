@@ -47,14 +47,14 @@ func (ms *membership) renewCertificates(ctx context.Context) error {
 }
 
 // renew requests a new certificate from the leader and installs it.
-func (ms *membership) renew(ctx context.Context) (cluster.Papers, error) {
+func (ms *membership) renew(ctx context.Context) (cluster.Certificates, error) {
 	csr, err := ms.n.id.NewCSR()
 	if err != nil {
-		return cluster.Papers{}, err
+		return cluster.Certificates{}, err
 	}
 	limited, cancel := context.WithTimeout(ctx, 3*requestTimeout)
 	defer cancel()
-	var p cluster.Papers
+	var p cluster.Certificates
 	if m := ms.currentManager(); m != nil && m.Leading() {
 		p, err = m.Renew(limited, ms.node, csr)
 	} else {

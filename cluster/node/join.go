@@ -109,8 +109,8 @@ const joinTimeout = 15 * time.Second
 
 // requestAdmission exchanges the join token for certificates. A retry after a lost
 // response gets certificates for the same node ID.
-func (n *Node) requestAdmission(ctx context.Context, token identity.Token, remotes []string, m *memberRecord, a stack.Availability) (cluster.Papers, error) {
-	var p cluster.Papers
+func (n *Node) requestAdmission(ctx context.Context, token identity.Token, remotes []string, m *memberRecord, a stack.Availability) (cluster.Certificates, error) {
+	var p cluster.Certificates
 	if _, certified := n.id.Self(); certified { // left by a failed Init or Join
 		if err := n.id.Clear(); err != nil {
 			return p, err
@@ -145,7 +145,7 @@ func (n *Node) requestAdmission(ctx context.Context, token identity.Token, remot
 const maxJoinRedirects = 5
 
 // postAdmission sends the join request to one manager and follows its redirects.
-func postAdmission(ctx context.Context, token identity.Token, addr string, req cluster.Admission) (p cluster.Papers, err error) {
+func postAdmission(ctx context.Context, token identity.Token, addr string, req cluster.Admission) (p cluster.Certificates, err error) {
 	for range maxJoinRedirects {
 		var c *http.Client
 		if c, err = port.JoinClient(ctx, addr, token, requestTimeout); err != nil {
@@ -163,7 +163,7 @@ func postAdmission(ctx context.Context, token identity.Token, addr string, req c
 }
 
 // finishJoining is the transition that installs the certificates and opens the new membership.
-func (n *Node) finishJoining(ctx context.Context, m *memberRecord, p cluster.Papers) error {
+func (n *Node) finishJoining(ctx context.Context, m *memberRecord, p cluster.Certificates) error {
 	m.Cluster, m.Node, m.Role = p.Cluster, p.Node, p.Role
 	for _, other := range p.Managers {
 		m.Managers = append(m.Managers, managerAddr{ID: other.ID, Addr: other.Addr, Gossip: other.Gossip})

@@ -9,19 +9,19 @@ import (
 // liveness feeds the leader's failure detector from sessions and gossip.
 type liveness struct{ ms *membership }
 
-// Look returns a function that gives the latest observation of a node.
-func (l liveness) Look() func(node string) cluster.Sighting {
+// Observe returns a function that gives the latest observation of a node.
+func (l liveness) Observe() func(node string) cluster.Observation {
 	sessions, g := l.ms.dispatchServer().Sessions(), l.ms.currentGossip()
-	return func(node string) cluster.Sighting {
+	return func(node string) cluster.Observation {
 		c := sessions[node]
-		s := cluster.Sighting{Heard: c.Heard, LeaseEnds: c.LeaseEnds}
+		s := cluster.Observation{Heard: c.Heard, LeaseEnds: c.LeaseEnds}
 		if g == nil {
 			return s
 		}
 		if m, ok := g.Member(node); ok {
-			s.Gossip = cluster.RumourDead
+			s.Gossip = cluster.GossipDead
 			if m.Alive {
-				s.Gossip = cluster.RumourAlive
+				s.Gossip = cluster.GossipAlive
 			}
 		}
 		return s

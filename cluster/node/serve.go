@@ -43,12 +43,12 @@ func (ms *membership) handler() http.Handler {
 		w.Write(ms.n.id.Roots()) //nolint:errcheck // the client has disconnected
 	})
 	mux.HandleFunc("POST "+port.JoinPath, func(w http.ResponseWriter, r *http.Request) {
-		serveAsLeader(ms, w, r, func(ctx context.Context, m *cluster.Manager, resp cluster.Admission) (cluster.Papers, error) {
+		serveAsLeader(ms, w, r, func(ctx context.Context, m *cluster.Manager, resp cluster.Admission) (cluster.Certificates, error) {
 			return m.Admit(ctx, resp)
 		})
 	})
 	mux.HandleFunc("POST "+renewPath, func(w http.ResponseWriter, r *http.Request) {
-		serveAsLeader(ms, w, r, func(ctx context.Context, m *cluster.Manager, req renewRequest) (cluster.Papers, error) {
+		serveAsLeader(ms, w, r, func(ctx context.Context, m *cluster.Manager, req renewRequest) (cluster.Certificates, error) {
 			p, _ := port.PeerOf(r)
 			return m.Renew(ctx, p.Node, req.CSR)
 		})
