@@ -14,7 +14,7 @@ import (
 	"github.com/dhow-project/dhow/tests/netlab"
 )
 
-// meshProtocol is the protocol number of the mesh's rules and routes (docs/networking.md).
+// meshProtocol is the protocol number of the mesh's rules and routes (docs/data-path.md).
 const meshProtocol = 68
 
 // links are those of one namespace, by index, and to which network a bridge belongs.
