@@ -118,8 +118,10 @@ func (c core) Touched(since uint64) dispatch.Touched {
 			if _, seen := out.Nodes[t.Node]; !seen {
 				out.Nodes[t.Node] = []string{}
 			}
-		case state.TableNode, state.TableCluster:
+		case state.TableNode:
 			out.View = true
+		case state.TableCluster: // opening the cluster gives its only node the topic of published ports
+			out.View, out.Nodes[c.m.NodeID()] = true, nil
 		case state.TableNetwork:
 			out.View = true
 			stacks = add(stacks, t.Stack)

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,153 +18,152 @@ import (
 	"github.com/dhow-project/dhow/internal/durable"
 )
 
-// cache keeps a mirror on disk, so that a node which starts while no manager
-// can be reached runs what it ran before. Secrets and logins are not written: a
-// container that exists needs none of them, and one that has to be made waits.
+// cache keeps a replica on disk, so that a node that starts without a manager
+// runs what it ran before.
 type cache struct {
-	path    string // "": none
-	cluster string
-	node    string
-	mirror  *mirror
-	log     *slog.Logger
-	dirty   chan struct{} // capacity 1
-	written uint64        // version of the mirror on disk
+	path, cluster, node string
+	replica             *replica
+	log                 *slog.Logger
 }
 
-// cached is the file: a digest of the rest in front, so that a torn one is known.
-type cached struct {
+// cacheFile is the format on disk. Older releases must be able to read it,
+// because a worker may be downgraded.
+type cacheFile struct {
 	Format  int             `json:"format"`
 	Cluster string          `json:"cluster"`
 	Node    string          `json:"node"`
 	Index   uint64          `json:"index"`
 	Update  json.RawMessage `json:"update"`
-	Sum     string          `json:"sum"` // of Update
+	Sum     string          `json:"sum"` // of Update, to detect a damaged file
 }
 
 const cacheFormat = 1
 
-func newCache(path, cluster, node string, m *mirror, log *slog.Logger) *cache {
-	return &cache{path: path, cluster: cluster, node: node, mirror: m, log: log, dirty: make(chan struct{}, 1)}
+func fileSum(data []byte) string { return fmt.Sprintf("%x", sha256.Sum256(data)) }
+
+// load fills the replica from the file and reports whether it could.
+func (c *cache) load() bool {
+	data, err := os.ReadFile(c.path)
+	if err == nil {
+		err = c.decode(data)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		c.log.Warn("the tasks of the last run are not known until a manager answers", "file", c.path, "error", err)
+	}
+	return err == nil
 }
 
-// load shows what the file has. A file that cannot be used is as good as none.
-func (c *cache) load() {
-	if c.path == "" {
-		return
+func (c *cache) decode(data []byte) error {
+	f, err := unmarshal[cacheFile](data)
+	switch {
+	case err != nil:
+		return err
+	case f.Format != cacheFormat:
+		return fmt.Errorf("format %d is not known", f.Format)
+	case f.Cluster != c.cluster || f.Node != c.node:
+		return fmt.Errorf("it belongs to node %s in cluster %s", f.Node, f.Cluster)
+	case f.Sum != fileSum(f.Update):
+		return errors.New("it is damaged")
 	}
-	data, err := os.ReadFile(c.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return
+	u, err := unmarshal[*update](f.Update)
+	if err != nil {
+		return err
 	}
+	b, err := decodeBatch(u)
+	if err != nil {
+		return err
+	}
+	redactTasks(b) // older releases wrote the keys of secrets, with empty references
+	if err := c.replica.apply(b, u.Index); err != nil {
+		return err
+	}
+	c.replica.invalidate()
+	c.replica.unsaved.take()
+	return nil
+}
+
+func (c *cache) encode() ([]byte, error) {
+	b, index := c.replica.snapshot()
+	if err := redact(b); err != nil {
+		return nil, err
+	}
+	body, err := json.Marshal(b.encode(index, math.MaxInt)[0])
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(cacheFile{cacheFormat, c.cluster, c.node, index, body, fileSum(body)})
+}
+
+// redact removes secrets, registry credentials, gossip keys and records of
+// unknown types. An existing container needs none of them, and a new one waits
+// for a leader.
+func redact(b batch) (err error) {
+	for _, d := range b {
+		maps.DeleteFunc(d.put, func(_ string, r record) bool {
+			s, ok := r.value.(*spec)
+			return ok && s.Kind == secretSpec || r.value == nil
+		})
+	}
+	redactTasks(b)
+	if v, ok := b[clusterTable].put[settingsKey].value.(View); ok {
+		v.Keys = nil
+		b[clusterTable].put[settingsKey], err = newRecord(settingsKey, v)
+	}
+	return err
+}
+
+func redactTasks(b batch) {
+	for _, r := range b[tasksTable].put {
+		t := r.value.(*taskValue)
+		t.Auth, t.Sum = nil, 0 // the checksum covers the credentials
+		if t.Secrets != nil {
+			t.Secrets = map[string]string{}
+		}
+	}
+}
+
+// The pause after a write is twenty times its duration, within these bounds.
+const (
+	minSavePause = 100 * time.Millisecond
+	maxSavePause = time.Second
+)
+
+// run saves the replica after changes, and once more when ctx ends.
+func (c *cache) run(ctx context.Context) {
+	c.sweep()
+	saved := true
+	for c.replica.unsaved.wait(ctx) {
+		start := time.Now()
+		saved = c.save()
+		sleep(ctx, min(max(20*time.Since(start), minSavePause), maxSavePause))
+	}
+	if c.replica.unsaved.take() || !saved {
+		c.save()
+	}
+}
+
+func (c *cache) save() bool {
+	data, err := c.encode()
 	if err == nil {
-		err = c.parse(data)
+		err = durable.WriteFile(c.path, data, 0o600)
 	}
 	if err != nil {
-		c.log.Warn("the tasks of the last run are not known until a manager answers", "file", c.path, "error", err)
-		return
+		c.log.Warn("keep the tasks for the next start", "error", err)
 	}
-	c.written = c.mirror.now()
+	return err == nil
 }
 
-// sweep removes what a process before this one left that was killed while it
-// wrote. Nobody else writes the file: see run.
+// sweep removes the temporary files of a process that was killed while saving.
+// Unlike durable.Sweep, it also matches the names that older releases used.
 func (c *cache) sweep() {
-	list, err := os.ReadDir(filepath.Dir(c.path))
-	for _, f := range list {
-		if strings.HasPrefix(f.Name(), unfinished(c.path)) {
-			err = errors.Join(err, os.Remove(filepath.Join(filepath.Dir(c.path), f.Name())))
+	dir := filepath.Dir(c.path)
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), "."+filepath.Base(c.path)+".") {
+			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
 		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		c.log.Warn("remove what an interrupted write left", "error", err)
 	}
-}
-
-// unfinished is what the names begin with under which path is written.
-func unfinished(path string) string { return "." + filepath.Base(path) + "." }
-
-func (c *cache) parse(data []byte) error {
-	var f cached
-	if err := json.Unmarshal(data, &f); err != nil {
-		return err
-	}
-	if f.Format != cacheFormat {
-		return fmt.Errorf("format %d is not known", f.Format)
-	}
-	if f.Cluster != c.cluster || f.Node != c.node {
-		return fmt.Errorf("it is of node %s in cluster %s", f.Node, f.Cluster)
-	}
-	if f.Sum != digest(f.Update) {
-		return errors.New("it is damaged")
-	}
-	var u update
-	if err := json.Unmarshal(f.Update, &u); err != nil {
-		return err
-	}
-	return c.mirror.restore(&u)
-}
-
-func digest(data []byte) string { return fmt.Sprintf("%x", sha256.Sum256(data)) }
-
-// poke says that the mirror has changed.
-func (c *cache) poke() {
-	select {
-	case c.dirty <- struct{}{}:
-	default:
-	}
-}
-
-// Between two writes of the file pass twenty times what one takes, within these
-// bounds: a daemon that starts again knows what was so a moment before its end.
-const (
-	writeOften = 100 * time.Millisecond
-	writeRare  = time.Second
-)
-
-// run writes the file when the mirror has changed, not too often, and before it ends.
-func (c *cache) run(ctx context.Context) {
-	if c.path == "" {
-		return
-	}
-	c.sweep()
-	for ctx.Err() == nil {
-		select {
-		case <-ctx.Done():
-		case <-c.dirty:
-		}
-		start := time.Now()
-		c.keep()
-		select {
-		case <-ctx.Done():
-		case <-time.After(min(max(20*time.Since(start), writeOften), writeRare)):
-		}
-	}
-	c.keep()
-}
-
-func (c *cache) keep() {
-	if err := c.write(); err != nil {
-		c.log.Warn("keep the tasks for the next start", "error", err)
-	}
-}
-
-// write replaces the file at once or not at all.
-func (c *cache) write() error {
-	u, version, ok := c.mirror.dump()
-	if !ok || version == c.written {
-		return nil
-	}
-	body, err := json.Marshal(u)
-	if err != nil {
-		return fmt.Errorf("encode tasks: %w", err)
-	}
-	data, err := json.Marshal(cached{cacheFormat, c.cluster, c.node, u.Index, body, digest(body)})
-	if err != nil {
-		return fmt.Errorf("encode tasks: %w", err)
-	}
-	if err := durable.WriteFile(c.path, data, 0o600); err != nil {
-		return err
-	}
-	c.written = version
-	return nil
 }

@@ -42,6 +42,7 @@ func kept(t *testing.T) (path string, want []stack.Assignment) {
 }
 
 func TestTheTasksAreKeptForAStartWithoutManagers(t *testing.T) {
+	t.Parallel()
 	path, want := kept(t)
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -122,16 +123,14 @@ func TestAFileThatCannotBeUsedIsAsGoodAsNone(t *testing.T) {
 // TestWhatIsKnownAtTheEndIsKept, however soon after it was told the end comes.
 func TestWhatIsKnownAtTheEndIsKept(t *testing.T) {
 	for i := range 20 {
-		m := newMirror()
-		c := newCache(filepath.Join(t.TempDir(), "f"), "c1", "n1", m, slog.New(slog.DiscardHandler))
+		cfg := ClientConfig{Node: "n1", Cluster: "c1", Cache: filepath.Join(t.TempDir(), "f")}
+		c := NewClient(cfg)
 		ctx, cancel := context.WithCancel(t.Context())
-		m.set(told{index: uint64(i + 1), view: &View{Cluster: "c1"}})
-		c.poke()
+		must(t, c.replica.apply(batch{clusterTable: {put: splitView(View{Cluster: "c1"})}}, uint64(i+1)))
 		cancel()
-		c.run(ctx)
-		next := newMirror()
-		newCache(c.path, "c1", "n1", next, slog.New(slog.DiscardHandler)).load()
-		if v, at := next.shown(); v.Cluster != "c1" || at != uint64(i+1) {
+		c.cache.run(ctx)
+		next := NewClient(cfg)
+		if v, at := next.View(), next.replica.index; v.Cluster != "c1" || at != uint64(i+1) {
 			t.Fatalf("kept: %+v at %d", v, at)
 		}
 	}
@@ -147,7 +146,7 @@ func TestAKilledWriteLeavesNothing(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	newCache(filepath.Join(dir, "f"), "c1", "n1", newMirror(), slog.New(slog.DiscardHandler)).run(ctx)
+	NewClient(ClientConfig{Cache: filepath.Join(dir, "f")}).cache.run(ctx)
 	list, err := os.ReadDir(dir)
 	if err != nil || len(list) != 2 || list[0].Name() != ".g.1" || list[1].Name() != "g" {
 		t.Errorf("%v, %v", list, err)

@@ -52,8 +52,8 @@ func (h *hello) check() error {
 	if len(h.Tasks) > maxTasks || len(h.Specs) > 4*maxTasks {
 		return fmt.Errorf("%d tasks, %d specs: too many", len(h.Tasks), len(h.Specs))
 	}
-	if len(h.Buckets) != 0 && len(h.Buckets) != buckets {
-		return fmt.Errorf("%d buckets instead of %d", len(h.Buckets), buckets)
+	if len(h.Buckets) != 0 && len(h.Buckets) != maxBuckets {
+		return fmt.Errorf("%d buckets instead of %d", len(h.Buckets), maxBuckets)
 	}
 	if len(h.Lost) > maxText {
 		return fmt.Errorf("a leader's ID of %d bytes", len(h.Lost))
@@ -75,7 +75,7 @@ func (h *hello) checkTopics() error {
 		return fmt.Errorf("%d topics: too many", len(h.Topics))
 	}
 	for topic, sums := range h.Topics {
-		if len(topic) > maxText || len(sums) > maxSums {
+		if len(topic) > maxText || len(sums) > maxBuckets {
 			return fmt.Errorf("a topic of %d bytes with %d sums", len(topic), len(sums))
 		}
 	}

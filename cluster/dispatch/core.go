@@ -3,7 +3,6 @@ package dispatch
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/dhow-project/dhow/stack"
 )
@@ -115,25 +114,3 @@ type Description struct {
 	Images  []string   `json:"images,omitempty"`  // IDs and digests of the images it has, sorted
 	Volumes []string   `json:"volumes,omitempty"` // names of the volumes it has, sorted
 }
-
-// Terms of a lease.
-type Terms struct {
-	Beat  time.Duration `json:"beat"`  // between two heartbeats
-	Lease time.Duration `json:"lease"` // after a heartbeat
-}
-
-// DefaultTerms are a heartbeat each second and a lease of five; beyond a
-// thousand nodes both grow, so that the leader has at most a thousand heartbeats a second.
-func DefaultTerms(nodes int) Terms {
-	beat := time.Second
-	if nodes > 1000 {
-		beat = time.Duration(nodes) * time.Millisecond
-	}
-	return Terms{Beat: beat, Lease: 5 * beat}
-}
-
-// patience is how long an unanswered heartbeat is borne before another manager is tried.
-func (t Terms) patience() time.Duration { return t.Beat + t.Beat/2 }
-
-// margin is what the server adds to a lease: for what its own loops are late.
-func (t Terms) margin() time.Duration { return t.Lease / 20 }

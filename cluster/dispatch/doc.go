@@ -1,21 +1,35 @@
-// Package dispatch carries a node's work between the manager that leads and the
-// node: tasks and what they need one way, what was observed the other way, and
-// the leases by which both sides know when the other has to be taken for lost.
+// Package dispatch connects every node to the leader. The leader sends tasks
+// and what they need, the node sends task statuses, and heartbeats maintain the
+// node's lease.
 //
-//	leader   Core --> Server.Lead --> session per node --+
-//	                                                     | one gRPC stream
-//	node     agent <-- mirror <-- Client.Run <-----------+
+//	leader   Core --> publisher --> subscription --> session --+
+//	                                                           | gRPC stream, or a pipe
+//	node     agent <-- replica <-- clientSession <-------------+ for the leader's own node
+//	                      |
+//	                    cache
 //
-// The server sends a node what it does not have yet: everything at first, then
-// what changes. The node keeps a mirror of it, also on disk, so that it starts
-// its containers after a reboot while no manager can be reached.
+// # Replication
 //
-// Leases: the node's ends a lease's length after it sent the last heartbeat that was
-// acknowledged; the server's view of it, that long after the heartbeat arrived.
-// The server acknowledges after it made sure that it still leads. So the node's
-// end comes first, whatever stood still in between, and no clock is ever compared with
-// another machine's.
+// Everything that a node receives is a record in a replicated table (table.go):
 //
-// It is the only package that imports grpc. It may be imported by those that
-// wire the cluster.
+//	table      records                                   read by
+//	cluster    nodes, networks, settings                 every node
+//	directory  endpoints, services, published ports      the nodes of one network
+//	specs      services, stacks, configs, secrets        one node
+//	tasks      tasks, which refer to specs               one node
+//
+// A node opens a session with the checksums of what it has. The leader answers
+// with a batch of deltas, and sends another batch after each change. The node
+// applies a batch completely or not at all, and saves its tables to disk, so
+// that it can start its containers while no manager is reachable. encoding.go
+// maps batches and checksums to the messages of the protocol.
+//
+// # Leases
+//
+// The node counts its lease from the moment it sent the last acknowledged
+// heartbeat. The leader counts from the moment that heartbeat arrived, and
+// acknowledges it only after verifying its leadership. The lease therefore
+// always ends on the node first, and no two machines compare their clocks.
+//
+// Only the packages that wire the cluster may import dispatch.
 package dispatch

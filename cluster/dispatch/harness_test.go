@@ -69,7 +69,7 @@ func (c *fakeCore) Touched(since uint64) Touched {
 			if was, ok := out.Nodes[n]; ids == nil || ok && was == nil {
 				out.Nodes[n] = nil
 			} else {
-				out.Nodes[n] = append(was, ids...)
+				out.Nodes[n] = append(slices.Clone(ids), was...)
 			}
 		}
 		for topic, keys := range t.Topics {
@@ -100,25 +100,25 @@ func (c *fakeCore) Directory(topic string, keys []string) *stack.Directory {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.asked += max(len(keys), 1)
-	out := &stack.Directory{}
-	for _, it := range records(c.directories[topic]) {
-		if keys != nil && !slices.Contains(keys, it.key) {
-			continue
-		}
-		switch r := it.record.(type) {
-		case *stack.Endpoint:
-			out.Endpoints = append(out.Endpoints, *r)
-		case *stack.ServiceAddress:
-			out.Services = append(out.Services, *r)
-		case *stack.Published:
-			out.Published = append(out.Published, *r)
+	d := c.directories[topic]
+	if d == nil {
+		return &stack.Directory{}
+	}
+	return &stack.Directory{Endpoints: pick(endpointRecords, d.Endpoints, keys), Services: pick(serviceRecords, d.Services, keys), Published: pick(publishedRecords, d.Published, keys)}
+}
+
+// pick copies the elements with these keys; nil stands for all.
+func pick[T any](rt recordType[T], list []T, keys []string) (out []T) {
+	for i := range list {
+		if keys == nil || slices.Contains(keys, rt.prefix+rt.name(&list[i])) {
+			out = append(out, list[i])
 		}
 	}
 	return out
 }
 
-// file makes a directory what it is to be, touching these keys; nil: all.
-func (c *fakeCore) file(topic string, d *stack.Directory, keys ...string) uint64 {
+// setDirectory makes a directory what it is to be, touching these keys; nil: all.
+func (c *fakeCore) setDirectory(topic string, d *stack.Directory, keys ...string) uint64 {
 	return c.do(Touched{Topics: map[string][]string{topic: keys}}, func() { c.directories[topic] = d })
 }
 
@@ -200,20 +200,43 @@ func task(id string, svc *stack.Service, st *stack.Stack) stack.Assignment {
 	return stack.Assignment{Task: stack.Task{ID: id, Stack: st.Name, Service: svc.Name, Slot: 1, Desired: stack.DesiredRun, Created: 1}, Service: svc, Stack: st, Hash: "h"}
 }
 
-// sent is a part of an update as it arrives.
-func sent(t interface {
+// fataler is a test of package testing or rapid.
+type fataler interface {
 	Helper()
 	Fatal(args ...any)
-}, p update) (u update) {
+}
+
+func must(t fataler, err error) {
 	t.Helper()
-	data, err := json.Marshal(p)
-	if err == nil {
-		err = json.Unmarshal(data, &u)
-	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	return u
+}
+
+// viaJSON returns v as a peer receives it.
+func viaJSON[T any](t fataler, v T) (out T) {
+	t.Helper()
+	data, err := json.Marshal(v)
+	must(t, err)
+	must(t, json.Unmarshal(data, &out))
+	return out
+}
+
+// idleTerm returns a term whose loops do not run.
+func idleTerm(t fataler, core Core) *leaderTerm {
+	term, err := newLeaderTerm(NewServer(ServerConfig{Node: "m"}), core)
+	must(t, err)
+	return term
+}
+
+// idleSession returns a node's session without a stream.
+func idleSession(c *Client) *clientSession {
+	return newClientSession(c, connection{terms: Terms{Beat: time.Second, Lease: testTimeout}}, nil)
+}
+
+func holdsLease(c *Client) (bool, time.Time) {
+	_, until := c.Term()
+	return time.Now().Before(until), until
 }
 
 // named is a connection that says who is at its other end.
@@ -396,13 +419,13 @@ func (w *world) client(id string, change func(*ClientConfig)) *Client {
 	return c
 }
 
-// patience is longer than anything takes, also on a busy machine.
-const patience = time.Minute
+// testTimeout is longer than anything takes, also on a busy machine.
+const testTimeout = time.Minute
 
 // eventually waits until ok, woken by changes of any kind.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(testTimeout)
 	for !ok() {
 		if time.Now().After(deadline) {
 			t.Fatalf("still not: %s", what)

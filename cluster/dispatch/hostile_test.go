@@ -68,24 +68,11 @@ func TestStatusesThatCannotBe(t *testing.T) {
 
 // TestHeartbeatsDoNotPileUp while the leadership cannot be verified.
 func TestHeartbeatsDoNotPileUp(t *testing.T) {
-	w := newWorld(t, "m1")
-	w.lead("m1", newCore())
-	w.raw(t.Context(), "n1", "m1", &hello{Protocol: protocol})
-	s := w.hosts["m1"].server
-	s.mu.Lock()
-	r := s.reign
-	s.mu.Unlock()
-	r.mu.Lock()
-	x := r.nodes["n1"].session
-	r.mu.Unlock()
-	late := newReign(s, newCore()) // nobody acknowledges here
+	term, s := idleTerm(t, newCore()), &session{}
 	for i := range 10_000 {
-		late.heard(x, uint64(i))
+		term.heartbeat(s, uint64(i))
 	}
-	late.mu.Lock()
-	n := len(late.due)
-	late.mu.Unlock()
-	if n != 1 {
+	if n := len(term.unacked); n != 1 {
 		t.Errorf("%d heartbeats of one node are kept", n)
 	}
 }
@@ -93,40 +80,44 @@ func TestHeartbeatsDoNotPileUp(t *testing.T) {
 // TestWhoDoesNotReadIsSentAway: answers do not pile up for a node that reports
 // without end and takes no answer.
 func TestWhoDoesNotReadIsSentAway(t *testing.T) {
-	s := &session{work: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
-	taken := 0
-	for range 1000 {
-		r := &report{}
-		if !s.store(r, nil) {
-			break
-		}
-		taken++
-		s.answer(r, nil)
+	up, down := make(chan *fromClient), make(chan *fromServer)
+	s := newSession(idleTerm(t, newCore()), "n1", pipeEnd(t.Context(), down, up), remoteLimits)
+	ended := make(chan error)
+	go func() { ended <- s.run(t.Context(), &hello{}) }()
+	up <- &fromClient{Report: &report{Seq: 1}}
+	<-s.queued // it is stored, and its answer waits
+	up <- &fromClient{Report: &report{Seq: 2}}
+	if err := <-ended; err == nil {
+		t.Error("a report is accepted while the first one's answer was not sent")
 	}
-	if taken != 1 {
-		t.Errorf("%d reports are taken while the first one's answer was not sent", taken)
-	}
+}
+
+func TestANodeThatDoesNotReadCannotHoldUpTheEndOfATerm(t *testing.T) {
+	t.Parallel()
+	term := idleTerm(t, newCore())
+	go newSession(term, "n1", pipeEnd[fromServer, fromClient](t.Context(), nil, nil), remoteLimits).run(t.Context(), &hello{})
+	eventually(t, "a session", func() bool { return term.sessions()["n1"].Connected })
+	term.end("")
 }
 
 // TestASilentCallEnds: who opens sessions and says nothing does not keep them,
 // and cannot have any number of them.
 func TestASilentCallEnds(t *testing.T) {
 	w := newWorld(t, "m1")
-	w.hosts["m1"].server.greet = 300 * time.Millisecond
+	w.hosts["m1"].server.helloTimeout = 300 * time.Millisecond
 	w.lead("m1", newCore())
-	refused, ended := 0, make(chan error, 3*maxCalls)
-	for range 3 * maxCalls {
-		x, err := open(t.Context(), "m1", w.dial("n1"))
+	refused, ended := 0, make(chan error, 3*maxStreams)
+	for range 3 * maxStreams {
+		x, err := dialGRPC(t.Context(), "m1", w.dial("n1"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(x.close)
 		go func() {
 			_, err := x.receive()
 			ended <- err
 		}()
 	}
-	for range 3 * maxCalls {
+	for range 3 * maxStreams {
 		select {
 		case err := <-ended:
 			if err == nil {
@@ -134,12 +125,12 @@ func TestASilentCallEnds(t *testing.T) {
 			} else if strings.Contains(err.Error(), "too many calls") {
 				refused++
 			}
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatal("a call that says nothing does not end")
 		}
 	}
-	if refused != 2*maxCalls {
-		t.Errorf("%d of %d calls at a time are refused", refused, 3*maxCalls)
+	if refused != 2*maxStreams {
+		t.Errorf("%d of %d calls at a time are refused", refused, 3*maxStreams)
 	}
 	w.raw(t.Context(), "n1", "m1", &hello{Protocol: protocol}) // and there is room again
 }
@@ -147,6 +138,7 @@ func TestASilentCallEnds(t *testing.T) {
 // TestDescriptionsAreStoredNowAndThen: each could be a command, and those that
 // are refused are not tried again.
 func TestDescriptionsAreStoredNowAndThen(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, "m1")
 	core := newCore()
 	calls := make(chan string, 10_000)
@@ -170,7 +162,7 @@ func TestDescriptionsAreStoredNowAndThen(t *testing.T) {
 	if n := len(calls); n > 3 {
 		t.Errorf("%d more", n)
 	}
-	time.Sleep(2 * again) // that none comes is seen by waiting only
+	time.Sleep(remoteLimits.description + descriptionRetry) // that none comes is seen by waiting only
 	if n := len(calls); n > 0 {
 		t.Errorf("what was refused is tried again %d times", n)
 	}

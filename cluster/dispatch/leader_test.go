@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -46,10 +47,7 @@ func TestALeaderChangeTakesNobodyLong(t *testing.T) {
 	// One that steps down says so.
 	w.elect("m3")
 	w.lead("m3", core)
-	w.hosts["m2"].server.mu.Lock()
-	old := w.hosts["m2"].server.reign
-	w.hosts["m2"].server.mu.Unlock()
-	go old.end("m3")
+	go w.hosts["m2"].server.term.Load().end("m3")
 	since = time.Now()
 	eventually(t, "a session with m3", func() bool { return c.Leader() == "m3" })
 	t.Logf("over to m3 after %v", time.Since(since).Round(time.Millisecond))
@@ -58,6 +56,7 @@ func TestALeaderChangeTakesNobodyLong(t *testing.T) {
 // TestTheOthersHearOfADeadLeaderLater: until their election timeout they name
 // the dead leader to the nodes that have noticed. Those wait with them.
 func TestTheOthersHearOfADeadLeaderLater(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, "m1", "m2", "m3")
 	core := newCore()
 	stop := w.lead("m1", core)
@@ -74,6 +73,7 @@ func TestTheOthersHearOfADeadLeaderLater(t *testing.T) {
 }
 
 func TestADeadManagerInTheListDelaysLittle(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, "m3")
 	w.lead("m3", newCore())
 	c := w.client("n1", func(cfg *ClientConfig) {
@@ -105,18 +105,19 @@ func TestASuspectIsLeft(t *testing.T) {
 // TestTheNodesEndComesFirst: while the leader cannot make sure that it leads,
 // leases end, and the node's before the leader's view of it.
 func TestTheNodesEndComesFirst(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	h := w.add("m1", quick)
 	core := newCore()
 	w.lead("m1", core)
 	c := w.client("n1", nil)
-	eventually(t, "a lease", func() bool { ok, _ := c.Lease(); return ok })
+	eventually(t, "a lease", func() bool { ok, _ := holdsLease(c); return ok })
 	core.mu.Lock()
 	core.verify = func(ctx context.Context) error { <-ctx.Done(); return errors.New("cut off") }
 	core.mu.Unlock()
 	var until time.Time
 	eventually(t, "its end", func() bool {
-		ok, end := c.Lease()
+		ok, end := holdsLease(c)
 		if s := h.server.Sessions()["n1"]; ok && s.LeaseEnds.Before(end) {
 			t.Fatalf("the leader's view ends at %v, the node's at %v", s.LeaseEnds, end)
 		}
@@ -129,11 +130,12 @@ func TestTheNodesEndComesFirst(t *testing.T) {
 	core.mu.Lock()
 	core.verify = nil
 	core.mu.Unlock()
-	eventually(t, "a new lease", func() bool { ok, _ := c.Lease(); return ok })
+	eventually(t, "a new lease", func() bool { ok, _ := holdsLease(c); return ok })
 }
 
 // TestASilentNodeIsTold: its session ends and its lease is over.
 func TestASilentNodeIsTold(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	h := w.add("m1", quick)
 	w.lead("m1", newCore())
@@ -152,18 +154,17 @@ func TestASilentNodeIsTold(t *testing.T) {
 
 // TestALeaderThatStoodStillJudgesNobody: it cannot know who has called meanwhile.
 func TestALeaderThatStoodStillJudgesNobody(t *testing.T) {
-	s := NewServer(ServerConfig{Node: "m1"})
-	r := newReign(s, newCore())
+	r := idleTerm(t, newCore())
 	before := time.Now()
-	r.nodes["n1"] = &visitor{heard: before, ends: before.Add(5 * time.Second)}
+	r.nodes["n1"] = &registration{heard: before, leaseEnds: before.Add(5 * time.Second)}
 	later := before.Add(30 * time.Second)
-	r.look(later)
-	heard, ends := r.lastLocked(r.nodes["n1"])
+	r.expire(later)
+	heard, ends := r.nodes["n1"].heard, r.nodes["n1"].leaseEnds
 	if heard.Before(later) || ends.Before(later.Add(5*time.Second)) || r.nodes["n1"].expired {
 		t.Errorf("after 30 s: heard %v, ends %v, expired %v", heard.Sub(before), ends.Sub(before), r.nodes["n1"].expired)
 	}
 	for d := 250 * time.Millisecond; d <= 6*time.Second; d += 250 * time.Millisecond {
-		r.look(later.Add(d))
+		r.expire(later.Add(d))
 	}
 	if !r.nodes["n1"].expired {
 		t.Error("it goes on for ever")
@@ -175,15 +176,15 @@ func TestANodeThatStoodStillTrustsNothingOld(t *testing.T) {
 	c := NewClient(ClientConfig{Node: "n1"})
 	terms := Terms{Beat: time.Second, Lease: 5 * time.Second}
 	woke := time.Now()
-	r := &remote{client: c, terms: terms}
-	c.lease.beat(1, woke.Add(-31*time.Second))
-	if err := r.take(&fromServer{Ack: &ack{1, terms}}, woke.Add(-60*time.Second)); err != nil {
+	r := idleSession(c)
+	r.started, r.synced, r.unacked = woke.Add(-60*time.Second), true, []timedBeat{{1, woke.Add(-31 * time.Second)}}
+	if err := r.handle(&fromServer{Ack: &ack{1, terms}}); err != nil {
 		t.Fatal(err)
 	}
-	if ok, _ := c.Lease(); ok {
+	if ok, _ := holdsLease(c); ok {
 		t.Error("an old acknowledgement gave a lease")
 	}
-	err := r.take(&fromServer{Update: &update{}}, woke.Add(-60*time.Second))
+	err := r.handle(&fromServer{Update: &update{}})
 	if err == nil || !strings.Contains(err.Error(), "lease has ended") {
 		t.Errorf("an old update: %v", err)
 	}
@@ -202,17 +203,18 @@ func TestANodeThatLeadsItself(t *testing.T) {
 	st, svc := &stack.Stack{Name: "shop"}, &stack.Service{Name: "web"}
 	core.place("m1", task("t1", svc, st))
 	core.setView(View{Cluster: "c1", Networks: []stack.Network{{Name: "bridge"}}})
+	h := w.add("m1", quick)
+	w.lead("m1", core)
 	c := w.client("m1", func(cfg *ClientConfig) {
-		cfg.Local = func() Core { return core }
-		cfg.Terms = quick
+		cfg.Local, cfg.Dial = func() *Server { return h.server }, nil
 	})
-	eventually(t, "its task", func() bool { return ids(c) == "t1" && len(c.Networks()) == 1 })
+	eventually(t, "its task", func() bool { return ids(c) == "t1" && len(c.View().Networks) == 1 })
 	if err := c.Report(t.Context(), []stack.TaskReport{{Task: "t1", Status: stack.TaskStatus{State: stack.TaskRunning}}}); err != nil {
 		t.Fatal(err)
 	}
 	core.place("m1")
 	eventually(t, "no task", func() bool { return ids(c) == "" })
-	eventually(t, "a lease", func() bool { ok, _ := c.Lease(); return ok })
+	eventually(t, "a lease", func() bool { ok, _ := holdsLease(c); return ok })
 	eventually(t, "what it says of itself", func() bool {
 		core.mu.Lock()
 		defer core.mu.Unlock()
@@ -221,5 +223,50 @@ func TestANodeThatLeadsItself(t *testing.T) {
 	core.mu.Lock()
 	core.verify = func(context.Context) error { return errors.New("cut off") }
 	core.mu.Unlock()
-	eventually(t, "the lease's end", func() bool { ok, _ := c.Lease(); return !ok })
+	eventually(t, "the lease's end", func() bool { ok, _ := holdsLease(c); return !ok })
+}
+
+// The node's old tasks may run elsewhere by now.
+func TestThereIsNoLeaseBeforeTheFirstBatch(t *testing.T) {
+	c := NewClient(ClientConfig{Node: "n1"})
+	s := idleSession(c)
+	s.unacked = []timedBeat{{1, time.Now()}, {2, time.Now()}}
+	s.handleAck(&ack{1, s.terms})
+	before, _ := holdsLease(c)
+	must(t, s.handleUpdate(&update{}))
+	s.handleAck(&ack{2, s.terms})
+	if after, _ := holdsLease(c); before || !after {
+		t.Errorf("lease before the batch: %v, after it: %v", before, after)
+	}
+}
+
+// The node keeps the longer lease when a shrinking cluster gets shorter terms.
+func TestShorterTermsDoNotCutALease(t *testing.T) {
+	n, now, long := &registration{}, time.Now(), DefaultTerms(10_000)
+	n.renew(now, long)
+	n.renew(now.Add(long.Beat), DefaultTerms(1))
+	if n.leaseEnds.Before(now.Add(long.Lease)) {
+		t.Errorf("a lease of %v ends after %v", long.Lease, n.leaseEnds.Sub(now))
+	}
+}
+
+// A manager's node switches between gRPC and the pipe and keeps its records.
+func TestANodeGainsAndLosesTheLeadership(t *testing.T) {
+	w, core := newWorld(t, "m1", "n"), sampleCore()
+	own := w.hosts["n"].server
+	c := w.client("n", func(cfg *ClientConfig) {
+		cfg.Wake = own.cfg.LeaderChanged
+		cfg.Local = func() *Server { return map[string]*Server{"n": own}[own.cfg.Leader()] }
+	})
+	var first *stack.Service
+	for i, leader := range []string{"m1", "n", "m1"} {
+		core.setView(View{Port: i + 1})
+		stop := w.lead(leader, core)
+		eventually(t, "a batch from "+leader, func() bool { return c.Leader() == leader && c.View().Port == i+1 })
+		service := c.Assignments("n")[1].Service
+		if first = cmp.Or(first, service); service != first {
+			t.Errorf("%s sent a spec that the node had", leader)
+		}
+		stop()
+	}
 }

@@ -1,89 +1,129 @@
 package dispatch
 
 import (
-	"sync"
+	"context"
+	"maps"
 	"time"
 )
 
-// lease is a node's permission to act as part of the cluster. Only the monotonic
-// clock of this machine counts.
-type lease struct {
-	mu    sync.Mutex
-	terms Terms                // guarded by mu: the last that were granted
-	from  time.Time            // guarded by mu: when what until counts from was sent
-	until time.Time            // guarded by mu; zero: none was ever granted
-	sent  map[uint64]time.Time // guarded by mu: heartbeats without an answer
+// Terms are the durations of a lease.
+type Terms struct {
+	Beat  time.Duration `json:"beat"`  // between two heartbeats
+	Lease time.Duration `json:"lease"` // after a heartbeat
 }
 
-func newLease() *lease { return &lease{sent: map[uint64]time.Time{}} }
-
-// beat notes that a heartbeat is about to be sent.
-func (l *lease) beat(seq uint64, now time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.sent[seq] = now
+// DefaultTerms are a heartbeat each second and a lease of five. Beyond a thousand
+// nodes both grow, so that the leader gets at most a thousand heartbeats a second.
+func DefaultTerms(nodes int) Terms {
+	beat := max(time.Second, time.Duration(nodes)*time.Millisecond)
+	return Terms{Beat: beat, Lease: 5 * beat}
 }
 
-// acked grants a lease from the moment the acknowledged heartbeat was sent, to a
-// node that was told what it is for: what it was told before may run elsewhere.
-func (l *lease) acked(seq uint64, t Terms, told bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	at, ok := l.sent[seq]
-	if !ok {
-		return
-	}
-	for s := range l.sent {
-		if s <= seq {
-			delete(l.sent, s)
+// ackTimeout is how long a node waits for an acknowledgement before it looks for another leader.
+func (t Terms) ackTimeout() time.Duration { return t.Beat + t.Beat/2 }
+
+// margin is what the leader adds to a lease to allow for late timers.
+func (t Terms) margin() time.Duration { return t.Lease / 20 }
+
+// timedBeat is a heartbeat with the time at which this side sent or received it.
+type timedBeat struct {
+	seq uint64
+	at  time.Time
+}
+
+const (
+	ackDelay       = 20 * time.Millisecond  // collects heartbeats, so that one Verify serves many
+	verifyRetry    = 100 * time.Millisecond // after Verify has failed
+	expiryInterval = 250 * time.Millisecond // between two checks of all leases
+)
+
+func (t *leaderTerm) leaseTerms() Terms {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.leaseTermsLocked()
+}
+
+func (t *leaderTerm) leaseTermsLocked() Terms {
+	return t.server.cfg.Terms(max(len(t.nodes), int(t.publisher.nodes.Load())))
+}
+
+// heartbeat queues a heartbeat for acknowledge.
+func (t *leaderTerm) heartbeat(s *session, seq uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.unacked[s] = timedBeat{seq, time.Now()}
+	t.heard.signal()
+}
+
+// acknowledge grants leases. It verifies the leadership after the heartbeats
+// have arrived: a paused or isolated manager must not renew a lease whose end
+// its successor relies on.
+func (t *leaderTerm) acknowledge(ctx context.Context) {
+	for t.heard.wait(ctx) && sleep(ctx, ackDelay) {
+		t.mu.Lock()
+		t.heard.take()
+		maps.DeleteFunc(t.unacked, func(s *session, _ timedBeat) bool { return t.nodes[s.node].session != s })
+		beats, terms := maps.Clone(t.unacked), t.leaseTermsLocked()
+		t.mu.Unlock()
+		limited, cancel := context.WithTimeout(ctx, terms.Lease)
+		err := t.core.Verify(limited)
+		cancel()
+		if err == nil {
+			t.grant(beats, terms)
+		} else if sleep(ctx, verifyRetry) { // ctx ends soon if the leadership is lost
+			t.heard.signal()
 		}
 	}
-	if told {
-		l.grantLocked(at, t)
+}
+
+func (t *leaderTerm) grant(beats map[*session]timedBeat, terms Terms) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for s, beat := range beats {
+		if t.unacked[s].seq == beat.seq {
+			delete(t.unacked, s)
+		}
+		if n := t.nodes[s.node]; n.session == s {
+			n.renew(beat.at, terms)
+			s.queue(func(o *outbox) { o.ack = &ack{beat.seq, terms} })
+		}
 	}
 }
 
-// grant is for a node that leads itself: at is from before it made sure that it does.
-func (l *lease) grant(at time.Time, t Terms) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.grantLocked(at, t)
-}
-
-func (l *lease) grantLocked(at time.Time, t Terms) {
-	l.terms = t
-	if end := at.Add(t.Lease); end.After(l.until) {
-		l.from, l.until = at, end
+// renew never shortens a lease, because the node does not either.
+func (n *registration) renew(heard time.Time, terms Terms) {
+	if heard.After(n.heard) {
+		n.heard = heard
+	}
+	if end := heard.Add(terms.Lease + terms.margin()); end.After(n.leaseEnds) {
+		n.leaseEnds, n.expired = end, false
 	}
 }
 
-func (l *lease) term() (from, until time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.from, l.until
-}
-
-// forget drops the heartbeats of a session that has ended: whatever answers them is not the server.
-func (l *lease) forget() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	clear(l.sent)
-}
-
-// overdue says how long the oldest heartbeat without an answer has been under way.
-func (l *lease) overdue(now time.Time) time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	var longest time.Duration
-	for _, at := range l.sent {
-		longest = max(longest, now.Sub(at))
+// expire announces the leases that have ended and closes their sessions.
+func (t *leaderTerm) expire(now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.detectStallLocked(now)
+	for _, n := range t.nodes {
+		if !n.expired && !now.Before(n.leaseEnds) {
+			n.expired = true
+			n.disconnect(&bye{Reason: "no heartbeat came"})
+			t.server.changed.notify()
+		}
 	}
-	return longest
 }
 
-// holds says whether the lease has not ended, and when it does.
-func (l *lease) holds(now time.Time) (bool, time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return now.Before(l.until), l.until
+// detectStallLocked renews all leases if this process was paused, because
+// heartbeats may be waiting unread.
+func (t *leaderTerm) detectStallLocked(now time.Time) {
+	terms, gap := t.leaseTermsLocked(), now.Sub(t.checked)
+	t.checked = now
+	if gap <= max(terms.Beat, 4*expiryInterval) {
+		return
+	}
+	t.server.log.Warn("this process stood still", "for", gap.Round(time.Millisecond))
+	for _, n := range t.nodes {
+		n.renew(now, terms)
+	}
 }

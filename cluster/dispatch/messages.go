@@ -9,32 +9,31 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// protocol is the version of the messages. A peer of another one is refused;
-// what is not known in a message is passed over, so that what was added later
-// needs no new version: nodes are updated one after the other.
+// protocol is the version of the messages. A peer with another version is
+// refused. Unknown fields are ignored, so an addition needs no new version and
+// nodes can be upgraded one at a time.
 const protocol = 1
 
 // fromClient is one message of a node; exactly one field is set.
 type fromClient struct {
 	Hello    *hello       `json:"hello,omitempty"` // the first one, and only the first
-	Beat     *beat        `json:"beat,omitempty"`
+	Beat     *heartbeat   `json:"beat,omitempty"`
 	Report   *report      `json:"report,omitempty"`
 	Describe *Description `json:"describe,omitempty"`
 }
 
-// hello opens a session and says what the node still has of the last one.
+// hello opens a session and says which records the node already has.
 type hello struct {
 	Protocol    int               `json:"protocol"`
 	Description Description       `json:"description"`
-	Lost        string            `json:"lost,omitempty"`    // the leader whose session was cut: who leads after it, if it is dead?
-	Tasks       map[string]uint64 `json:"tasks,omitempty"`   // task ID to the sum it came with
-	Specs       []string          `json:"specs,omitempty"`   // by reference
-	Buckets     []uint64          `json:"buckets,omitempty"` // sums of the board's buckets
-
-	Topics map[string][]uint64 `json:"topics,omitempty"` // sums of the buckets of each directory; none: all of it is to be sent
+	Lost        string            `json:"lost,omitempty"`    // the leader that the node lost contact with
+	Tasks       map[string]uint64 `json:"tasks,omitempty"`   // checksums by task ID
+	Specs       []string          `json:"specs,omitempty"`   // references
+	Buckets     digest            `json:"buckets,omitempty"` // of the cluster table; empty: send all
+	Topics      map[string]digest `json:"topics,omitempty"`  // of each directory; empty: send all
 }
 
-type beat struct {
+type heartbeat struct {
 	Seq uint64 `json:"seq"`
 }
 
@@ -43,8 +42,8 @@ type report struct {
 	Reports reports `json:"reports"`
 }
 
-// reports are at most maxReports: a message of small things would else take many
-// times its size before it could be refused.
+// reports stops decoding at maxReports. Otherwise a message of empty elements
+// would take many times its size in memory before it is refused.
 type reports []stack.TaskReport
 
 func (l *reports) UnmarshalJSON(data []byte) error {
@@ -89,76 +88,45 @@ type ack struct {
 	Terms Terms  `json:"terms"`
 }
 
+// reported answers a report.
 type reported struct {
 	Seq   uint64 `json:"seq"`
 	Error string `json:"error,omitempty"`
 }
 
-// bye ends a session before or after it began.
+// bye refuses or ends a session.
 type bye struct {
-	Leader string `json:"leader,omitempty"` // who leads; "": not known
+	Leader string `json:"leader,omitempty"` // where to connect instead; "": unknown
 	Reason string `json:"reason,omitempty"`
 }
 
-// update is what changed for the node. Parts of one update are taken in together.
+// update carries a batch, or a part of a large one.
 type update struct {
-	Index uint64     `json:"index"`
-	More  bool       `json:"more,omitempty"` // another part follows
-	Specs []spec     `json:"specs,omitempty"`
-	Tasks []taskItem `json:"tasks,omitempty"`
-	Gone  []string   `json:"gone,omitempty"` // task IDs
-	Drop  []string   `json:"drop,omitempty"` // references of specs that nothing uses any more
-	Board *news      `json:"board,omitempty"`
-
-	Topics []topicNews `json:"topics,omitempty"`
+	Index        uint64          `json:"index"`          // of the state
+	More         bool            `json:"more,omitempty"` // another part follows
+	Specs        []*spec         `json:"specs,omitempty"`
+	Tasks        []*taskValue    `json:"tasks,omitempty"`
+	DeletedTasks []string        `json:"gone,omitempty"`
+	DeletedSpecs []string        `json:"drop,omitempty"`
+	Cluster      *wireDelta      `json:"board,omitempty"`
+	Directories  []wireDirectory `json:"topics,omitempty"`
 }
 
-// spec is something that several tasks refer to; it never changes.
-type spec struct {
-	Ref  string          `json:"ref"`
-	Kind string          `json:"kind"` // "service", "stack", "config", "secret"
-	Data json.RawMessage `json:"data"`
+type wireDirectory struct {
+	Topic   string     `json:"topic"`
+	Drop    bool       `json:"end,omitempty"`
+	Buckets int        `json:"of,omitempty"` // that Delta.Cleared refers to
+	Delta   *wireDelta `json:"news,omitempty"`
 }
 
-// Kinds of specs.
-const (
-	kindService = "service"
-	kindStack   = "stack"
-	kindConfig  = "config"
-	kindSecret  = "secret"
-)
-
-// taskItem is an assignment with references in place of what it shares with others.
-type taskItem struct {
-	Sum     uint64            `json:"sum"`
-	Task    stack.Task        `json:"task"`
-	Service string            `json:"service,omitempty"`
-	Stack   string            `json:"stack,omitempty"`
-	Hash    string            `json:"hash,omitempty"`
-	Secrets map[string]string `json:"secrets,omitzero"` // key to reference
-	Configs map[string]string `json:"configs,omitzero"`
-
-	Auth *stack.RegistryAuth `json:"auth,omitempty"` // for the image; never kept on disk
+type wireDelta struct {
+	Cleared []int         `json:"clear,omitempty"` // bucket numbers
+	Put     []*wireRecord `json:"items,omitempty"`
+	Deleted []string      `json:"gone,omitempty"`
 }
 
-// news is what changed on the board: what all nodes know of the cluster.
-type news struct {
-	Clear []int    `json:"clear,omitempty"` // buckets to empty first
-	Items []notice `json:"items,omitempty"`
-	Gone  []string `json:"gone,omitempty"` // keys
-}
-
-// topicNews is what changed in the directory of a network, or of published ports.
-type topicNews struct {
-	Topic string `json:"topic"`
-	End   bool   `json:"end,omitempty"` // the node has nothing to do with it any more
-	Of    int    `json:"of,omitempty"`  // buckets that News.Clear counts in
-	News  *news  `json:"news,omitempty"`
-}
-
-// notice is one item of the board.
-type notice struct {
-	Key  string          `json:"key"` // "node/ID", "network/NAME", "cluster"; of a directory: EndpointKey and the like
+type wireRecord struct {
+	Key  string          `json:"key"`
 	Sum  uint64          `json:"sum"`
 	Data json.RawMessage `json:"data"`
 }

@@ -1,8 +1,9 @@
 package dispatch
 
 import (
-	"encoding/json"
 	"fmt"
+	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -14,205 +15,172 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// TestTheMirrorShowsTheState: whatever changes, and however often the leader
-// changes, a node's mirror shows what the state has. All messages pass through JSON.
-func TestTheMirrorShowsTheState(t *testing.T) {
+// TestTheReplicaShowsTheState runs random changes, elections and restarts, over
+// JSON and over a pipe. After each batch the node has exactly its part of the state.
+func TestTheReplicaShowsTheState(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m := newMirror()
-		state := map[string]stack.Assignment{}
-		view := View{Cluster: "c"}
-		var services []*stack.Service
-		var stacks []*stack.Stack
-		for i := range 4 {
-			services = append(services, &stack.Service{Name: fmt.Sprint("s", i)})
-			stacks = append(stacks, &stack.Stack{Name: fmt.Sprint("st", i)})
-		}
-		var book *specBook
-		var d *differ
-		var b *board
-		var seen *reader
-		elect := func() {
-			book, b = newSpecBook(), newBoard()
-			if _, err := b.post(view); err != nil {
-				t.Fatal(err)
-			}
-			h := &hello{}
-			m.greet(h)
-			d, seen = newDiffer(book, h.Tasks, h.Specs), &reader{sums: h.Buckets}
-		}
-		elect()
-		all, touched := true, map[string]bool{}
-		send := func() {
-			var posted *news
-			if seen.read {
-				posted = b.since(seen.number, buckets)
-			} else {
-				posted = b.all(seen.sums, buckets)
-			}
-			seen.read, seen.number = true, b.number
-			var want []stack.Assignment
-			for _, a := range state {
-				want = append(want, a)
-			}
-			parts, err := d.next(want, all, touched)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, p := range pin(parts, posted, nil) {
-				u := sent(t, p)
-				if err := m.take(&u); err != nil {
-					t.Fatal(err)
-				}
-			}
-			all, touched = false, map[string]bool{}
-			slices.SortFunc(want, func(a, b stack.Assignment) int { return strings.Compare(a.Task.ID, b.Task.ID) })
-			if diff := cmp.Diff(want, m.assignments(), cmpopts.EquateEmpty()); diff != "" {
-				t.Fatal(diff)
-			}
-			shown, _ := m.shown()
-			if diff := cmp.Diff(view, shown, cmpopts.EquateEmpty()); diff != "" {
-				t.Fatal(diff)
-			}
-			if len(d.specs) != len(m.specs) {
-				t.Fatalf("the node keeps %d specs, the leader thinks %d", len(m.specs), len(d.specs))
+		m := &model{t: t, core: newCore(), replica: newReplica()}
+		m.core.setView(View{Cluster: "c"})
+		m.core.setDirectory("a", directory(40)) // more than one bucket
+		m.elect()
+		steps := []func(){m.changeTask, m.changeDirectory, m.changeTask, m.changeDirectory, m.changeView, m.changeTopics, m.elect, m.invalidate, m.restart}
+		for range rapid.IntRange(10, 70).Draw(t, "steps") {
+			steps[m.number("step", len(steps)-1)]()
+			if m.flip("sync") {
+				m.sync()
 			}
 		}
-		for range rapid.IntRange(1, 30).Draw(t, "steps") {
-			id := fmt.Sprint("t", rapid.IntRange(0, 8).Draw(t, "task"))
-			touched[id] = true
-			switch rapid.IntRange(0, 7).Draw(t, "step") {
-			case 0, 1:
-				a := task(id, services[rapid.IntRange(0, 3).Draw(t, "service")], stacks[rapid.IntRange(0, 3).Draw(t, "stack")])
-				a.Task.Restarts = rapid.Uint64Range(0, 3).Draw(t, "restarts")
-				if rapid.Bool().Draw(t, "secret") {
-					a.Secrets = map[string][]byte{"k": []byte(rapid.SampledFrom([]string{"", "a", "b"}).Draw(t, "data"))}
-				}
-				if rapid.Bool().Draw(t, "config") {
-					a.Configs = map[string][]byte{"k": []byte(rapid.SampledFrom([]string{"", "a", "b"}).Draw(t, "data"))}
-				}
-				if rapid.Bool().Draw(t, "login") {
-					a.Auth = &stack.RegistryAuth{Username: "ann", Password: rapid.SampledFrom([]string{"a", "b"}).Draw(t, "password")}
-				}
-				if old, ok := state[id]; ok {
-					a.Task.Status = old.Task.Status
-				}
-				state[id] = a
-			case 2:
-				delete(state, id)
-			case 3:
-				n := Node{ID: id, Hostname: fmt.Sprint(rapid.IntRange(0, 3).Draw(t, "host"))}
-				view.Nodes = append(slices.DeleteFunc(slices.Clone(view.Nodes), func(o Node) bool { return o.ID == id }), n)
-				slices.SortFunc(view.Nodes, func(a, b Node) int { return strings.Compare(a.ID, b.ID) })
-			case 4:
-				view.Nodes = slices.DeleteFunc(slices.Clone(view.Nodes), func(o Node) bool { return o.ID == id })
-			case 5:
-				view.Networks = []stack.Network{{Name: "net" + id}}
-			case 6:
-				elect()
-				all = true
-			case 7:
-				if rapid.Bool().Draw(t, "damaged") {
-					m.distrust()
-				}
-				elect()
-				all = true
-			}
-			if _, err := b.post(view); err != nil {
-				t.Fatal(err)
-			}
-			if rapid.Bool().Draw(t, "send") {
-				send()
-			}
-		}
-		send()
-	})
-}
-
-// FuzzFromClient: what a node sends is refused or within bounds.
-func FuzzFromClient(f *testing.F) {
-	for _, m := range []fromClient{
-		{Hello: &hello{Protocol: protocol, Tasks: map[string]uint64{"t": 1}, Specs: []string{"a"}, Buckets: make([]uint64, buckets), Topics: map[string][]uint64{"": {1, 2}, "net": nil}, Description: Description{Images: []string{"i"}}}},
-		{Beat: &beat{1}}, {Report: &report{1, running(2)}}, {Describe: &Description{Volumes: []string{"v"}}},
-	} {
-		data, err := json.Marshal(m)
-		if err != nil {
-			f.Fatal(err)
-		}
-		f.Add(data)
-	}
-	f.Fuzz(func(t *testing.T, data []byte) {
-		var m fromClient
-		if (codec{}).Unmarshal(data, &m) != nil {
-			return
-		}
-		if m.check(true) == nil {
-			d := newDiffer(newSpecBook(), m.Hello.Tasks, m.Hello.Specs)
-			parts, err := d.next([]stack.Assignment{task("t", &stack.Service{Name: "s"}, &stack.Stack{Name: "s"})}, true, nil)
-			if err != nil || len(parts) == 0 {
-				t.Errorf("%d parts, %v", len(parts), err)
-			}
-			newBoard().all(m.Hello.Buckets, buckets)
-			core := newCore()
-			core.file("net", directory(3))
-			core.subscribe("n", "net")
-			r := newReign(NewServer(ServerConfig{Node: "m"}), core)
-			subs := &subscriptions{session: &session{reign: r, node: "n"}, topics: map[string]*reader{}, kept: m.Hello.Topics}
-			if list, err := subs.next(true, map[string]bool{}); err != nil || len(list) > len(m.Hello.Topics)+1 {
-				t.Errorf("%d topics are told of, %v", len(list), err)
-			}
-		}
-		if m.check(false) == nil && m.Report != nil {
-			list, _ := m.Report.usable()
-			for _, r := range list {
-				if r.Task == "" || len(r.Status.Message) > maxMessageText {
-					t.Errorf("taken: %+v", r)
-				}
-			}
+		m.sync()
+		m.link.sub.close()
+		if p := m.link.sub.publisher; len(p.feeds) != 1 || len(p.subscriptions) != 0 {
+			t.Fatalf("%d feeds and %d subscriptions without a node", len(p.feeds), len(p.subscriptions))
 		}
 	})
 }
 
-// FuzzFromServer: what a leader sends is taken in whole or not at all.
-func FuzzFromServer(f *testing.F) {
-	book := newSpecBook()
-	a := task("t", &stack.Service{Name: "s"}, &stack.Stack{Name: "s"})
-	a.Secrets = map[string][]byte{"k": []byte("v")}
-	parts, err := newDiffer(book, nil, nil).next([]stack.Assignment{a}, true, nil)
-	if err != nil {
-		f.Fatal(err)
+type model struct {
+	t       *rapid.T
+	core    *fakeCore
+	replica *replica
+	link    *link
+}
+
+func (m *model) number(what string, most int) int { return rapid.IntRange(0, most).Draw(m.t, what) }
+func (m *model) flip(what string) bool            { return rapid.Bool().Draw(m.t, what) }
+func (m *model) text(what string) string          { return []string{"", "a", "b"}[m.number(what, 2)] }
+
+// putOrDelete changes the element of a sorted list that has v's name. It
+// returns the keys to touch: that element's, or sometimes nil for all.
+func putOrDelete[T any](m *model, rt recordType[T], list *[]T, v T) []string {
+	*list = slices.DeleteFunc(slices.Clone(*list), func(o T) bool { return rt.name(&o) == rt.name(&v) })
+	if m.number("delete", 2) < 2 {
+		*list = append(*list, v)
+		slices.SortFunc(*list, func(a, b T) int { return strings.Compare(rt.name(&a), rt.name(&b)) })
 	}
-	b := newBoard()
-	if _, err := b.post(View{Nodes: []Node{{ID: "n"}}, Networks: []stack.Network{{Name: "x"}}}); err != nil {
-		f.Fatal(err)
+	if m.number("touch all", 3) == 3 {
+		return nil
 	}
-	for _, m := range []fromServer{{Update: &parts[0]}, {Update: &update{Board: b.all(nil, buckets)}}, {Update: &update{Topics: []topicNews{
-		{Topic: "net", Of: 4, News: &news{Clear: []int{0, 3}, Gone: []string{stack.EndpointKey("t")}, Items: []notice{{Key: stack.ServiceKey("a/b"), Data: []byte(`{"service":"a/b"}`)}}}}, {Topic: "x", End: true},
-	}}}, {Ack: &ack{1, DefaultTerms(1)}}, {Bye: &bye{Leader: "x"}}, {Welcome: &welcome{protocol, DefaultTerms(5)}}} {
-		data, err := json.Marshal(m)
-		if err != nil {
-			f.Fatal(err)
-		}
-		f.Add(data)
+	return []string{rt.prefix + rt.name(&v)}
+}
+
+func (m *model) changeTask() {
+	a := task(fmt.Sprint("t", m.number("task", 8)), &stack.Service{Name: m.text("service")}, &stack.Stack{Name: m.text("stack")})
+	a.Task.Restarts = uint64(m.number("restarts", 3))
+	if m.flip("secret") {
+		a.Secrets = map[string][]byte{"k": []byte(m.text("data"))}
 	}
-	f.Fuzz(func(t *testing.T, data []byte) {
-		var m fromServer
-		if (codec{}).Unmarshal(data, &m) != nil || m.check(false) != nil || m.Update == nil {
-			return
+	if m.flip("config") {
+		a.Configs = map[string][]byte{"k": []byte(m.text("data"))}
+	}
+	if m.flip("login") {
+		a.Auth = &stack.RegistryAuth{Username: "ann", Password: m.text("password")}
+	}
+	list := m.core.tasks["n"]
+	touched := Touched{Nodes: map[string][]string{"n": putOrDelete(m, assignmentRecords, &list, a)}}
+	if m.number("log lost", 5) == 5 {
+		touched = Touched{All: true}
+	}
+	m.core.do(touched, func() { m.core.tasks["n"] = list })
+}
+
+func (m *model) changeView() {
+	v := m.core.View()
+	v.Roots = m.text("roots")
+	putOrDelete(m, nodeRecords, &v.Nodes, Node{ID: fmt.Sprint(m.number("node", 8)), Hostname: m.text("host")})
+	putOrDelete(m, networkRecords, &v.Networks, stack.Network{Name: fmt.Sprint(m.number("network", 3))})
+	m.core.setView(v)
+}
+
+func (m *model) changeDirectory() {
+	topic, name := m.text("topic"), fmt.Sprintf("t%04d", m.number("name", 45))
+	d := m.core.Directory(topic, nil)
+	var keys []string
+	switch m.number("type", 2) {
+	case 0:
+		keys = putOrDelete(m, endpointRecords, &d.Endpoints, stack.Endpoint{ID: name, Ready: m.flip("ready")})
+	case 1:
+		keys = putOrDelete(m, serviceRecords, &d.Services, stack.ServiceAddress{Service: name, Sticky: m.flip("sticky")})
+	default:
+		keys = putOrDelete(m, publishedRecords, &d.Published, stack.Published{Service: name, Local: m.flip("local")})
+	}
+	m.core.setDirectory(topic, d, keys...)
+}
+
+func (m *model) changeTopics() {
+	m.core.subscribe("n", [][]string{{"", "a", "b"}, nil, {""}, {"a"}, {"a", "b"}}[m.number("topics", 4)]...)
+}
+
+func (m *model) elect() {
+	m.link = newLink(m.t, m.core, m.replica)
+	m.link.piped = m.flip("the node leads")
+	m.link.limit = []int{partSize, 1, 1000}[m.number("part size", 2)]
+}
+
+func (m *model) invalidate() {
+	m.replica.invalidate()
+	m.elect()
+}
+
+func (m *model) restart() {
+	m.sync()
+	data, err := (&cache{replica: m.replica}).encode()
+	must(m.t, err)
+	m.replica = newReplica()
+	must(m.t, (&cache{replica: m.replica}).decode(data))
+	checkReplica(m.t, redactedCore{m.core}, m.replica)
+	m.elect()
+}
+
+func (m *model) sync() {
+	before := maps.Clone(m.replica.directories)
+	m.link.sync()
+	checkReplica(m.t, m.core, m.replica)
+	for topic, d := range m.replica.directories {
+		if was := before[topic]; was != d && reflect.DeepEqual(was, d) {
+			m.t.Fatalf("topic %q has a new pointer to the same content", topic)
 		}
-		mirror := newMirror()
-		m.Update.More = false
-		mirror.folders["net"] = newFolder()
-		mirror.folders["net"].set(directory(20), nil)
-		err := mirror.take(m.Update)
-		select {
-		case <-mirror.ready:
-			if err != nil {
-				t.Errorf("taken in with an error: %v", err)
-			}
-		default:
-			if err == nil {
-				t.Error("neither taken in nor refused")
-			}
-		}
-	})
+	}
+	if has, needs := len(m.replica.tables[specsTable]), len(m.link.sub.own.usedSpecs()); has != needs {
+		m.t.Fatalf("the node keeps %d specs and needs %d", has, needs)
+	}
+}
+
+// redactedCore is the part of a state that a node's cache keeps.
+type redactedCore struct{ Core }
+
+func (c redactedCore) Assignments(node string) []stack.Assignment {
+	list := c.Core.Assignments(node)
+	for i := range list {
+		list[i].Auth, list[i].Secrets = nil, maps.Clone(list[i].Secrets)
+		clear(list[i].Secrets)
+	}
+	return list
+}
+
+func (c redactedCore) View() View {
+	v := c.Core.View()
+	v.Keys = nil
+	return v
+}
+
+// checkReplica compares the replica of node "n" with the state.
+func checkReplica(t fataler, core Core, r *replica) {
+	t.Helper()
+	directories := map[string]*stack.Directory{}
+	for _, topic := range core.Topics("n") {
+		directories[topic] = core.Directory(topic, nil)
+	}
+	checkEqual(t, core.Assignments("n"), r.assignments)
+	checkEqual(t, core.View(), r.view)
+	checkEqual(t, directories, r.directories)
+}
+
+func checkEqual(t fataler, want, got any) {
+	t.Helper()
+	if reflect.DeepEqual(want, got) { // much faster than Diff
+		return
+	}
+	if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
+		t.Fatal(diff)
+	}
 }

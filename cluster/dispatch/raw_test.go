@@ -14,16 +14,15 @@ import (
 // raw is a session message by message.
 type raw struct {
 	t *testing.T
-	w *wire
+	w clientStream
 }
 
 func (w *world) raw(ctx context.Context, node, manager string, h *hello) *raw {
 	w.t.Helper()
-	x, err := open(ctx, manager, w.dial(node))
+	x, err := dialGRPC(ctx, manager, w.dial(node))
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	w.t.Cleanup(x.close)
 	r := &raw{w.t, x}
 	r.say(&fromClient{Hello: h})
 	if m := r.next(); m.Welcome == nil {
@@ -53,7 +52,8 @@ func (r *raw) update() (parts []*update) {
 	r.t.Helper()
 	for {
 		if m := r.next(); m.Update != nil {
-			if parts = append(parts, m.Update); !m.Update.More {
+			parts = append(parts, m.Update)
+			if !m.Update.More {
 				return parts
 			}
 		}
@@ -67,7 +67,7 @@ func (r *raw) merged() *update {
 	for _, p := range r.update() {
 		out.Index = p.Index
 		out.Specs, out.Tasks = append(out.Specs, p.Specs...), append(out.Tasks, p.Tasks...)
-		out.Gone, out.Drop = append(out.Gone, p.Gone...), append(out.Drop, p.Drop...)
+		out.DeletedTasks, out.DeletedSpecs = append(out.DeletedTasks, p.DeletedTasks...), append(out.DeletedSpecs, p.DeletedSpecs...)
 	}
 	return out
 }
@@ -116,15 +116,15 @@ func TestWhatIsSharedIsSentOnce(t *testing.T) {
 	}
 	secret := u.Specs[0].Ref
 	core.place("n1", task("t1", svc, st), with("t4"))
-	if u = r.merged(); len(u.Drop) != 0 || len(u.Gone) != 2 || len(u.Tasks) != 0 {
+	if u = r.merged(); len(u.DeletedSpecs) != 0 || len(u.DeletedTasks) != 2 || len(u.Tasks) != 0 {
 		t.Errorf("while a task uses it: %+v", u)
 	}
 	core.place("n1", task("t1", svc, st))
-	if u = r.merged(); !slices.Equal(u.Drop, []string{secret}) {
+	if u = r.merged(); !slices.Equal(u.DeletedSpecs, []string{secret}) {
 		t.Errorf("when none does: %+v", u)
 	}
 	core.place("n1")
-	if u = r.merged(); len(u.Drop) != 2 {
+	if u = r.merged(); len(u.DeletedSpecs) != 2 {
 		t.Errorf("without tasks: %+v", u)
 	}
 }
@@ -245,14 +245,8 @@ func TestTheLastCallCounts(t *testing.T) {
 	second := w.raw(t.Context(), "n1", "m1", &hello{Protocol: protocol})
 	for m := first.next(); m.Bye == nil; m = first.next() {
 	}
-	second.say(&fromClient{Beat: &beat{1}})
+	second.say(&fromClient{Beat: &heartbeat{1}})
 	for m := second.next(); m.Ack == nil; m = second.next() {
-	}
-	w.hosts["m1"].server.Forget("n1")
-	for m := second.next(); m.Bye == nil; m = second.next() {
-	}
-	if s := w.hosts["m1"].server.Sessions(); len(s) != 0 {
-		t.Errorf("after Forget: %+v", s)
 	}
 }
 
@@ -260,13 +254,13 @@ func TestRulesAreKept(t *testing.T) {
 	w := newWorld(t, "m1")
 	w.lead("m1", newCore())
 	for name, m := range map[string]*fromClient{
-		"no greeting":   {Beat: &beat{1}},
+		"no greeting":   {Beat: &heartbeat{1}},
 		"nothing":       {},
-		"two things":    {Hello: &hello{Protocol: protocol}, Beat: &beat{1}},
+		"two things":    {Hello: &hello{Protocol: protocol}, Beat: &heartbeat{1}},
 		"other version": {Hello: &hello{Protocol: 99}},
 		"buckets":       {Hello: &hello{Protocol: protocol, Buckets: []uint64{1}}},
 	} {
-		x, err := open(t.Context(), "m1", w.dial("n1"))
+		x, err := dialGRPC(t.Context(), "m1", w.dial("n1"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -276,6 +270,5 @@ func TestRulesAreKept(t *testing.T) {
 		if got, err := x.receive(); err == nil {
 			t.Errorf("%s: %+v", name, got)
 		}
-		x.close()
 	}
 }

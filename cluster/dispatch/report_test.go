@@ -86,13 +86,13 @@ func TestASlowStateStopsNoHeartbeat(t *testing.T) {
 	}
 	w.lead("m1", core)
 	c := w.client("n1", nil)
-	eventually(t, "a lease", func() bool { ok, _ := c.Lease(); return ok })
+	eventually(t, "a lease", func() bool { ok, _ := holdsLease(c); return ok })
 	gaveUp, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 2)
 	go func() { done <- c.Report(gaveUp, running(1)) }()
-	_, first := c.Lease()
+	_, first := holdsLease(c)
 	eventually(t, "leases while a report waits", func() bool {
-		ok, until := c.Lease()
+		ok, until := holdsLease(c)
 		return ok && until.Sub(first) > time.Second
 	})
 	cancel()
@@ -129,8 +129,9 @@ func TestNonsenseIsLeftOut(t *testing.T) {
 	}
 }
 
-// TestADescriptionIsTold at the start and when it changes.
-func TestADescriptionIsTold(t *testing.T) {
+// TestADescriptionIsSent at the start and when it changes.
+func TestADescriptionIsSent(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, "m1")
 	core := newCore()
 	w.lead("m1", core)
@@ -143,7 +144,7 @@ func TestADescriptionIsTold(t *testing.T) {
 			return Description{Images: list}
 		}
 	})
-	told := func(want string) func() bool {
+	stored := func(want string) func() bool {
 		return func() bool {
 			core.mu.Lock()
 			defer core.mu.Unlock()
@@ -152,9 +153,9 @@ func TestADescriptionIsTold(t *testing.T) {
 			return len(d.Images) == 1 && d.Images[0] == want && len(s.Images) == 1 && s.Images[0] == want
 		}
 	}
-	eventually(t, "the first image", told("sha256:1"))
+	eventually(t, "the first image", stored("sha256:1"))
 	<-images
 	images <- []string{"sha256:2"}
 	c.Refresh()
-	eventually(t, "the second image", told("sha256:2"))
+	eventually(t, "the second image", stored("sha256:2"))
 }

@@ -11,46 +11,56 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc/metadata"
-
 	"github.com/dhow-project/dhow/stack"
 )
 
-// ear is a session's stream without a network: it encodes what it is sent, as
-// grpc would, and keeps what the node would say in its next greeting.
-type ear struct {
-	ctx     context.Context
-	hello   hello
-	whole   chan struct{} // a whole update has come
-	bytes   *atomic.Int64
-	updates *atomic.Int64
+// fakePeer is a node without a network. It encodes the messages for it, as gRPC
+// would, and counts them.
+type fakePeer struct {
+	hello          hello         // for its next session, unless it has a client
+	client         *Client       // applies the updates; nil: only checksums are kept
+	whole          chan struct{} // a whole batch has arrived
+	bytes, updates *atomic.Int64
 }
 
-func (e *ear) Context() context.Context     { return e.ctx }
-func (e *ear) SetHeader(metadata.MD) error  { return nil }
-func (e *ear) SendHeader(metadata.MD) error { return nil }
-func (e *ear) SetTrailer(metadata.MD)       {}
-func (e *ear) RecvMsg(any) error            { <-e.ctx.Done(); return e.ctx.Err() }
-
-func (e *ear) SendMsg(m any) error {
-	data, err := json.Marshal(m)
-	if err != nil {
-		return err
+// connect starts a session that lasts until ctx ends.
+func (p *fakePeer) connect(ctx context.Context, all *sync.WaitGroup, term *leaderTerm, node string) {
+	p.whole = make(chan struct{}, 64)
+	h, apply := p.hello, p.keepChecksums
+	if p.client != nil {
+		p.client.replica.fillHello(&h)
+		s := idleSession(p.client)
+		apply = func(_ *update, data []byte) error {
+			m, err := unmarshal[*fromServer](data)
+			if err != nil {
+				return err
+			}
+			return s.handle(m)
+		}
 	}
-	e.bytes.Add(int64(len(data)))
-	u := m.(*fromServer).Update
-	if u == nil {
+	st := pipeEnd[fromServer, fromClient](ctx, nil, nil)
+	st.send = func(m *fromServer) error {
+		data, err := json.Marshal(m)
+		p.bytes.Add(int64(len(data)))
+		if err != nil || m.Update == nil {
+			return err
+		}
+		if err := apply(m.Update, data); err != nil || m.Update.More {
+			return err
+		}
+		p.updates.Add(1)
+		p.whole <- struct{}{}
 		return nil
 	}
+	all.Go(func() { newSession(term, node, st, remoteLimits).run(ctx, &h) })
+}
+
+func (p *fakePeer) keepChecksums(u *update, _ []byte) error {
 	for _, t := range u.Tasks {
-		e.hello.Tasks[t.Task.ID] = t.Sum
+		p.hello.Tasks[t.Task.ID] = t.Sum
 	}
 	for _, s := range u.Specs {
-		e.hello.Specs = append(e.hello.Specs, s.Ref)
-	}
-	if !u.More {
-		e.updates.Add(1)
-		e.whole <- struct{}{}
+		p.hello.Specs = append(p.hello.Specs, s.Ref)
 	}
 	return nil
 }
@@ -82,46 +92,33 @@ func TestTenThousandSessions(t *testing.T) {
 	runtime.ReadMemStats(&base)
 
 	// round has all nodes call, with what they kept.
-	round := func(what string, ears []*ear) (r *reign, stop func()) {
-		r = newReign(NewServer(ServerConfig{Node: "m"}), core)
+	round := func(what string, peers []*fakePeer) (r *leaderTerm, stop func()) {
+		r = idleTerm(t, core)
 		ctx, cancel := context.WithCancel(context.Background())
 		start := time.Now()
 		bytes.Store(0)
-		if err := r.spread(); err != nil {
+		if err := r.publisher.publish(); err != nil {
 			t.Fatal(err)
 		}
 		var all sync.WaitGroup
-		for n, e := range ears {
-			e.ctx, e.whole = ctx, make(chan struct{}, 16)
-			h := e.hello
-			all.Go(func() { r.serve(e, id(n), &h) })
+		for n, e := range peers {
+			e.connect(ctx, &all, r, id(n))
 		}
-		for _, e := range ears {
+		for _, e := range peers {
 			<-e.whole
 		}
 		t.Logf("%s: %v, %d bytes for each of %d nodes with %d tasks", what, time.Since(start).Round(time.Millisecond), bytes.Load()/int64(nodes), nodes, each)
 		return r, func() { cancel(); all.Wait() }
 	}
-	ears := make([]*ear, nodes)
-	for n := range ears {
-		ears[n] = &ear{hello: hello{Protocol: protocol, Tasks: map[string]uint64{}}, bytes: &bytes, updates: &updates}
+	peers := make([]*fakePeer, nodes)
+	for n := range peers {
+		peers[n] = &fakePeer{hello: hello{Protocol: protocol, Tasks: map[string]uint64{}}, bytes: &bytes, updates: &updates}
 	}
-	b := newBoard()
-	if _, err := b.post(core.view); err != nil {
-		t.Fatal(err)
+	sums := idleTerm(t, core).publisher.feeds[clusterTable].records.digest(maxBuckets)
+	for n := range peers {
+		peers[n].hello.Buckets = sums // the view is shared by all: its first sending is a matter of the network
 	}
-	mine := newCopyBoard()
-	first := b.all(nil, buckets)
-	got, err := first.decode()
-	if err != nil {
-		t.Fatal(err)
-	}
-	mine.take(first, got)
-	sums := mine.sums()
-	for n := range ears {
-		ears[n].hello.Buckets = sums // the view is shared by all: its first sending is a matter of the network
-	}
-	r, stop := round("first calls", ears)
+	r, stop := round("first calls", peers)
 	var full runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&full)
@@ -133,10 +130,10 @@ func TestTenThousandSessions(t *testing.T) {
 	changed := core.tasks[id(7)]
 	changed[3].Task.Desired = stack.DesiredStop
 	core.do(Touched{Nodes: map[string][]string{id(7): {changed[3].Task.ID}}}, func() {})
-	if err := r.spread(); err != nil {
+	if err := r.publisher.publish(); err != nil {
 		t.Fatal(err)
 	}
-	<-ears[7].whole
+	<-peers[7].whole
 	t.Logf("one task changed: %v", time.Since(start).Round(10*time.Microsecond))
 	if n := updates.Load(); n != 1 {
 		t.Errorf("%d updates for one node's change", n)
@@ -145,10 +142,10 @@ func TestTenThousandSessions(t *testing.T) {
 	// One node's address, which all are told.
 	start = time.Now()
 	core.do(Touched{View: true}, func() { core.view.Nodes[5].Addr = "10.0.0.9:2377" })
-	if err := r.spread(); err != nil {
+	if err := r.publisher.publish(); err != nil {
 		t.Fatal(err)
 	}
-	for _, e := range ears {
+	for _, e := range peers {
 		<-e.whole
 	}
 	t.Logf("one node's address, told to all: %v", time.Since(start).Round(time.Millisecond))
@@ -156,7 +153,7 @@ func TestTenThousandSessions(t *testing.T) {
 
 	stop()
 	bytes.Store(0)
-	_, stop = round("calls after a leader change", ears)
+	_, stop = round("calls after a leader change", peers)
 	if n := bytes.Load() / int64(nodes); n > 400 {
 		t.Errorf("%d bytes for a node that has all already", n)
 	}

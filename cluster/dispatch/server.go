@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -14,38 +15,39 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// ServerConfig of a Server. Node, Leader, LeaderChanged and Peer are required.
+// ServerConfig configures a Server. Node, Leader, LeaderChanged and Peer are required.
 type ServerConfig struct {
 	Node          string                                // ID
-	Leader        func() string                         // who leads; "": not known
+	Leader        func() string                         // ID of the leader; "": unknown
 	LeaderChanged func() <-chan struct{}                // closed when Leader may answer differently
 	Peer          func(net.Conn) (node string, ok bool) // at the other end of an authenticated connection
 	Terms         func(nodes int) Terms                 // nil: DefaultTerms
 	Log           *slog.Logger
 }
 
-// Server takes the sessions of all nodes while its manager leads, and sends
-// them to the leader otherwise.
+// Server serves the sessions of all nodes while its manager leads, and
+// redirects them to the leader otherwise.
 type Server struct {
-	cfg  ServerConfig
-	log  *slog.Logger
-	book *specBook
-	grpc *grpc.Server
+	cfg          ServerConfig
+	log          *slog.Logger
+	specs        *specCache
+	grpc         *grpc.Server
+	helloTimeout time.Duration
 
-	greet time.Duration // greetTime
+	term    atomic.Pointer[leaderTerm] // nil while another manager leads
+	changed broadcast                  // of term or one of its sessions
 
-	mu     sync.Mutex
-	reign  *reign         // guarded by mu: nil while another manager leads
-	change chan struct{}  // guarded by mu: closed when reign or a session changes
-	calls  map[string]int // guarded by mu: under way, by node
+	mu      sync.Mutex
+	streams map[string]int // guarded by mu: open streams by node
 }
 
 const (
-	greetTime = 10 * time.Second // until a call must have said its greeting
-	maxCalls  = 16               // of one node at a time; it needs one, and another while that one ends
+	maxStreams   = 16               // of one node; it needs one, and a second while the first ends
+	leaderWait   = 10 * time.Second // how long a node may wait here for a leader
+	electionWait = 2 * time.Second  // an election is over by then
 )
 
-// NewServer returns a server that sends everybody away until Lead.
+// NewServer returns a server that redirects all nodes until Lead is called.
 func NewServer(cfg ServerConfig) *Server {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -53,12 +55,12 @@ func NewServer(cfg ServerConfig) *Server {
 	if cfg.Terms == nil {
 		cfg.Terms = DefaultTerms
 	}
-	s := &Server{cfg: cfg, log: cfg.Log.With("part", "dispatch"), book: newSpecBook(), greet: greetTime, change: make(chan struct{}), calls: map[string]int{}}
-	s.grpc = newGRPC(s, cfg.Peer)
+	s := &Server{cfg: cfg, log: cfg.Log.With("part", "dispatch"), specs: newSpecCache(), helloTimeout: 10 * time.Second, streams: map[string]int{}}
+	s.grpc = newGRPC(s)
 	return s
 }
 
-// Serve takes connections from l until Stop.
+// Serve accepts connections from l until Stop.
 func (s *Server) Serve(l net.Listener) error {
 	if err := s.grpc.Serve(l); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 		return fmt.Errorf("serve agent sessions: %w", err)
@@ -66,132 +68,123 @@ func (s *Server) Serve(l net.Listener) error {
 	return nil
 }
 
-// Stop ends all sessions and Serve.
+// Stop ends Serve and closes its connections.
 func (s *Server) Stop() { s.grpc.Stop() }
 
-// Lead serves sessions from core until ctx ends, which is to be when core has
-// lost its leadership, and returns when the last one has ended.
+// Lead serves sessions from core for one leader term. The caller ends ctx when
+// core loses the leadership. Lead returns after the last session has ended.
 func (s *Server) Lead(ctx context.Context, core Core) error {
-	if err := core.Verify(ctx); err != nil { // what the leader before has committed counts
+	if err := core.Verify(ctx); err != nil { // makes the previous leader's commits visible
 		return fmt.Errorf("lead agent sessions: %w", err)
 	}
-	r := newReign(s, core)
-	if err := r.spread(); err != nil { // before the first session: an empty view says that there is no network
+	t, err := newLeaderTerm(s, core)
+	if err != nil {
 		return fmt.Errorf("lead agent sessions: %w", err)
 	}
-	s.mu.Lock()
-	if s.reign != nil {
-		s.mu.Unlock()
+	if !s.term.CompareAndSwap(nil, t) {
 		return errors.New("lead agent sessions: this manager leads already")
 	}
-	s.reign = r
-	s.pokeLocked()
-	s.mu.Unlock()
-	err := r.run(ctx)
-	s.mu.Lock()
-	s.reign = nil
-	s.pokeLocked()
-	s.mu.Unlock()
-	r.end(s.cfg.Leader())
-	return err
+	s.changed.notify()
+	t.run(ctx)
+	s.term.Store(nil)
+	s.changed.notify()
+	t.end(s.cfg.Leader())
+	return context.Cause(ctx)
 }
 
-// Session is what the leader knows of a node's calls.
+// Session is what the leader knows of a node. The times are on the leader's monotonic clock.
 type Session struct {
-	Node        string
 	Connected   bool
-	Heard       time.Time // last word, or when this process woke up after it; of this machine's monotonic clock
-	LeaseEnds   time.Time // when the node gives up by itself at the latest; likewise
+	Heard       time.Time // the last heartbeat, or the end of a later stall of this process
+	LeaseEnds   time.Time // the node's own lease has ended by then
 	Description Description
 }
 
-// Sessions returns the nodes that have called since this manager leads, by ID;
-// nil while another one leads.
+// Sessions returns the nodes that have connected in this leader term by ID,
+// including the leader's own. It returns nil while another manager leads.
 func (s *Server) Sessions() map[string]Session {
-	s.mu.Lock()
-	r := s.reign
-	s.mu.Unlock()
-	if r == nil {
-		return nil
+	if t := s.term.Load(); t != nil {
+		return t.sessions()
 	}
-	return r.sessions()
+	return nil
 }
 
-// Since is when this manager's Lead began; false while another one leads.
-func (s *Server) Since() (time.Time, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.reign == nil {
-		return time.Time{}, false
-	}
-	return s.reign.began, true
-}
-
-// Terms are those that sessions get now.
+// Terms returns the terms of the leases that are granted now.
 func (s *Server) Terms() Terms {
-	s.mu.Lock()
-	r := s.reign
-	s.mu.Unlock()
-	if r == nil {
-		return s.cfg.Terms(0)
+	if t := s.term.Load(); t != nil {
+		return t.leaseTerms()
 	}
-	return r.terms()
+	return s.cfg.Terms(0)
 }
 
-// Changed is closed when a node has called, has gone, has described itself
-// anew, or its lease has ended.
-func (s *Server) Changed() <-chan struct{} {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.change
-}
+// Changed is closed when a node connects, disconnects, sends a new description
+// or loses its lease.
+func (s *Server) Changed() <-chan struct{} { return s.changed.next() }
 
-// Forget ends the session of a node that is no part of the cluster any more.
-func (s *Server) Forget(node string) {
-	s.mu.Lock()
-	r := s.reign
-	s.mu.Unlock()
-	if r != nil {
-		r.forget(node)
-	}
-}
-
-// Recall ends the session of a node that is held for dead, if it has one all the
-// same: it calls again, and is alive again then. What is known of it stays.
+// Recall ends the session of a node that was marked down, if it still has one.
+// The node reconnects, which marks it up again. Its lease is not affected.
 func (s *Server) Recall(node string) {
-	s.mu.Lock()
-	r := s.reign
-	s.mu.Unlock()
-	if r != nil {
-		r.recall(node)
+	if t := s.term.Load(); t != nil {
+		t.disconnect(node, &bye{Leader: s.cfg.Node, Reason: "the node was marked down and must reconnect"})
 	}
 }
 
-func (s *Server) poke() {
+// handle serves one stream. The caller closes the stream when handle returns.
+func (s *Server) handle(ctx context.Context, node string, st serverStream, limits rateLimits) error {
+	open := s.countStreams(node, 1)
+	defer s.countStreams(node, -1)
+	if open > maxStreams {
+		return status.Errorf(codes.ResourceExhausted, "node %s: too many calls at a time", node)
+	}
+	h, err := s.receiveHello(st)
+	if err != nil {
+		return err
+	}
+	t, redirect := s.awaitLeader(ctx, h.Lost)
+	if t == nil {
+		return st.send(&fromServer{Bye: redirect})
+	}
+	return newSession(t, node, st, limits).run(ctx, h)
+}
+
+func (s *Server) countStreams(node string, add int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.pokeLocked()
+	s.streams[node] += add
+	if s.streams[node] == 0 {
+		delete(s.streams, node)
+	}
+	return s.streams[node]
 }
 
-func (s *Server) pokeLocked() {
-	close(s.change)
-	s.change = make(chan struct{})
+func (s *Server) receiveHello(st serverStream) (*hello, error) {
+	var m *fromClient
+	var err error
+	done := make(chan struct{})
+	go func() { // ends with the stream
+		defer close(done)
+		m, err = st.receive()
+	}()
+	select {
+	case <-done:
+	case <-time.After(s.helloTimeout):
+		return nil, status.Error(codes.DeadlineExceeded, "no hello came")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return m.Hello, nil
 }
 
-// leads returns the reign to call at, or whom to call instead. It waits for a
-// leader to be known, so that nodes which look for one in an election find it at
-// once. A node that has lost the leader may know before this manager does.
-func (s *Server) leads(ctx context.Context, lost string) (*reign, *bye) {
-	deadline, doubt := time.NewTimer(parking), time.NewTimer(doubting)
-	defer deadline.Stop()
-	defer doubt.Stop()
+// awaitLeader returns this manager's term or a redirection. It waits out an
+// election, so that nodes find the winner at once. A node may notice a dead
+// leader first, so it is not sent back to the one it lost before electionWait.
+func (s *Server) awaitLeader(ctx context.Context, lost string) (*leaderTerm, *bye) {
+	deadline, electionOver := time.After(leaderWait), time.After(electionWait)
 	for {
-		elected := s.cfg.LeaderChanged()
-		s.mu.Lock()
-		r, changed := s.reign, s.change
-		s.mu.Unlock()
-		if r != nil {
-			return r, nil
+		elected, changed := s.cfg.LeaderChanged(), s.changed.next()
+		if t := s.term.Load(); t != nil {
+			return t, nil
 		}
 		if l := s.cfg.Leader(); l != "" && l != s.cfg.Node && l != lost {
 			return nil, &bye{Leader: l, Reason: "another manager leads"}
@@ -199,58 +192,12 @@ func (s *Server) leads(ctx context.Context, lost string) (*reign, *bye) {
 		select {
 		case <-ctx.Done():
 			return nil, &bye{Reason: "the call has ended"}
-		case <-deadline.C:
+		case <-deadline:
 			return nil, &bye{Reason: "no manager leads"}
-		case <-doubt.C:
+		case <-electionOver:
 			lost = ""
 		case <-elected:
 		case <-changed:
 		}
 	}
-}
-
-// enter counts a call; false: its node has too many.
-func (s *Server) enter(node string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.calls[node] >= maxCalls {
-		return false
-	}
-	s.calls[node]++
-	return true
-}
-
-func (s *Server) leave(node string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.calls[node]--; s.calls[node] == 0 {
-		delete(s.calls, node)
-	}
-}
-
-const (
-	parking  = 10 * time.Second // that a node waits here for a leader to be known
-	doubting = 2 * time.Second  // that it waits for another leader than the one it has lost; an election is over by then
-)
-
-// handle is one session, in grpc's goroutine.
-func (s *Server) handle(stream grpc.ServerStream) error {
-	ctx := stream.Context()
-	node, err := caller(ctx)
-	if err != nil {
-		return refuse(err)
-	}
-	if !s.enter(node) {
-		return status.Errorf(codes.ResourceExhausted, "node %s: too many calls at a time", node)
-	}
-	defer s.leave(node)
-	h, err := greeting(stream, s.greet)
-	if err != nil {
-		return refuse(err)
-	}
-	r, no := s.leads(ctx, h.Lost)
-	if no != nil {
-		return stream.SendMsg(&fromServer{Bye: no})
-	}
-	return r.serve(stream, node, h)
 }

@@ -7,97 +7,103 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"runtime"
 	"sync"
-	"unsafe"
+	"weak"
 
 	"github.com/dhow-project/dhow/stack"
 )
 
-// specBook encodes what assignments point to, once for all nodes. What is
-// pointed to never changes, so a pointer stands for its content; two generations
-// of them are remembered, so that what nobody asks for any more is forgotten.
-type specBook struct {
-	key []byte // of the references of secrets: a plain hash of a short secret could be guessed
-
-	mu       sync.Mutex
-	now, old map[any]spec // guarded by mu
+// spec is the value of a record in the specs table: immutable content that
+// tasks refer to by its hash.
+type spec struct {
+	Ref   string `json:"ref"`
+	Kind  string `json:"kind"`
+	Value any    `json:"data"`
+	size  int    // of Value as JSON
 }
 
-// generation is how many specs are encoded before the older half is forgotten.
-const generation = 16 << 10
+// Kinds of specs, with the types of their values.
+const (
+	serviceSpec = "service" // *stack.Service
+	stackSpec   = "stack"   // *stack.Stack
+	configSpec  = "config"  // []byte
+	secretSpec  = "secret"  // []byte
+)
 
-func newSpecBook() *specBook {
-	key := make([]byte, 32)
-	rand.Read(key)
-	return &specBook{key: key, now: map[any]spec{}}
-}
-
-// content names data by where it is: it never changes there.
-type content struct {
-	data   *byte
-	size   int
-	secret bool
-}
-
-func (b *specBook) service(s *stack.Service) (spec, error) {
-	return b.get(s, kindService, func() ([]byte, error) { return json.Marshal(s) })
-}
-
-func (b *specBook) stack(s *stack.Stack) (spec, error) {
-	return b.get(s, kindStack, func() ([]byte, error) { return json.Marshal(s) })
-}
-
-// file is the content of a secret or a config.
-func (b *specBook) file(data []byte, kind string) (spec, error) {
-	if len(data) == 0 {
-		return b.make(kind, func() ([]byte, error) { return json.Marshal([]byte{}) })
+func (s *spec) UnmarshalJSON(data []byte) error {
+	raw, err := unmarshal[struct {
+		Ref, Kind string
+		Data      json.RawMessage
+	}](data)
+	if err != nil {
+		return err
 	}
-	key := content{unsafe.SliceData(data), len(data), kind == kindSecret}
-	return b.get(key, kind, func() ([]byte, error) { return json.Marshal(data) })
+	s.Ref, s.Kind = raw.Ref, raw.Kind
+	switch s.Kind {
+	case serviceSpec:
+		s.Value, err = unmarshal[*stack.Service](raw.Data)
+	case stackSpec:
+		s.Value, err = unmarshal[*stack.Stack](raw.Data)
+	case configSpec, secretSpec:
+		s.Value, err = unmarshal[[]byte](raw.Data)
+	default:
+		err = fmt.Errorf("kind %q is not known", s.Kind)
+	}
+	if err != nil {
+		return fmt.Errorf("spec %q: %w", s.Ref, err)
+	}
+	return nil
 }
 
-func (b *specBook) get(key any, kind string, encode func() ([]byte, error)) (spec, error) {
-	b.mu.Lock()
-	s, ok := b.now[key]
-	if !ok {
-		if s, ok = b.old[key]; ok {
-			b.keepLocked(key, s)
+// specCache hashes a spec once for all nodes. The state never changes a value
+// in place, so its address identifies its content. An entry lives as long as
+// some table holds its spec.
+type specCache struct {
+	secretKey []byte   // a plain hash would let a short secret be guessed
+	specs     sync.Map // specAddress to weak.Pointer[spec]
+}
+
+type specAddress struct {
+	kind    string
+	pointer any
+	length  int // of a config or secret
+}
+
+func newSpecCache() *specCache { return &specCache{secretKey: []byte(rand.Text())} }
+
+func (c *specCache) get(kind string, value any) (*spec, error) {
+	at := specAddress{kind: kind, pointer: value}
+	if data, ok := value.([]byte); ok {
+		if len(data) == 0 {
+			return c.hash(kind, []byte{})
+		}
+		at.pointer, at.length = &data[0], len(data)
+	}
+	if entry, ok := c.specs.Load(at); ok {
+		if s := entry.(weak.Pointer[spec]).Value(); s != nil {
+			return s, nil
 		}
 	}
-	b.mu.Unlock()
-	if ok {
-		return s, nil
-	}
-	s, err := b.make(kind, encode)
+	s, err := c.hash(kind, value)
 	if err != nil {
-		return s, err
+		return nil, err
 	}
-	b.mu.Lock()
-	b.keepLocked(key, s)
-	b.mu.Unlock()
+	entry := weak.Make(s)
+	c.specs.Store(at, entry)
+	runtime.AddCleanup(s, func(at specAddress) { c.specs.CompareAndDelete(at, entry) }, at)
 	return s, nil
 }
 
-func (b *specBook) keepLocked(key any, s spec) {
-	if len(b.now) >= generation {
-		b.now, b.old = map[any]spec{}, b.now
-	}
-	b.now[key] = s
-}
-
-func (b *specBook) make(kind string, encode func() ([]byte, error)) (spec, error) {
-	data, err := encode()
+func (c *specCache) hash(kind string, value any) (*spec, error) {
+	data, err := json.Marshal(value)
 	if err != nil {
-		return spec{}, fmt.Errorf("encode %s: %w", kind, err)
+		return nil, fmt.Errorf("encode %s: %w", kind, err)
 	}
-	var sum []byte
-	if kind == kindSecret {
-		h := hmac.New(sha256.New, b.key)
-		h.Write(data)
-		sum = h.Sum(nil)
-	} else {
-		all := sha256.Sum256(data)
-		sum = all[:]
+	h := sha256.New()
+	if kind == secretSpec {
+		h = hmac.New(sha256.New, c.secretKey)
 	}
-	return spec{Ref: kind[:3] + base64.RawURLEncoding.EncodeToString(sum[:16]), Kind: kind, Data: data}, nil
+	h.Write(data)
+	return &spec{kind[:3] + base64.RawURLEncoding.EncodeToString(h.Sum(nil)[:16]), kind, value, len(data)}, nil
 }

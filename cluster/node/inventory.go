@@ -61,7 +61,8 @@ func (v *inventory) set(have map[string]nodeInventory) {
 	v.notifyLocked(same)
 }
 
-// setOwn replaces this node's inventory. A leader has no session with itself.
+// setOwn replaces this node's inventory. It is kept apart from the sessions so that
+// the scheduler knows it from the first moment of a leader term.
 func (v *inventory) setOwn(s nodeInventory) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -263,10 +263,10 @@ func (ms *membership) dialSession(ctx context.Context, node string) (net.Conn, e
 	return ms.port.Dial(ctx, node, "h2")
 }
 
-// localLeader returns the local manager's core while it leads, and nil otherwise.
-func (ms *membership) localLeader() dispatch.Core {
+// localLeader returns the local dispatch server while this node leads, and nil otherwise.
+func (ms *membership) localLeader() *dispatch.Server {
 	if m := ms.currentManager(); m != nil && m.Leading() {
-		return m.Core()
+		return ms.dispatchServer()
 	}
 	return nil
 }

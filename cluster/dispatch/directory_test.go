@@ -36,15 +36,16 @@ func with(d *stack.Directory, i int, change func(*stack.Endpoint)) *stack.Direct
 func TestDirectoriesFollowTheState(t *testing.T) {
 	for _, leads := range []bool{false, true} {
 		t.Run(map[bool]string{true: "leader", false: "worker"}[leads], func(t *testing.T) {
-			w, core := newWorld(t, "m1"), newCore()
+			leader := map[bool]string{true: "n1", false: "m1"}[leads]
+			w, core := newWorld(t, leader), newCore()
 			d := directory(40)
-			core.file("shop_front", d)
-			core.file("other", directory(3))
+			core.setDirectory("shop_front", d)
+			core.setDirectory("other", directory(3))
 			core.subscribe("n1", "shop_front")
-			w.lead("m1", core)
+			w.lead(leader, core)
 			c := w.client("n1", func(cfg *ClientConfig) {
 				if leads {
-					cfg.Local = func() Core { return core }
+					cfg.Local = func() *Server { return w.hosts[leader].server }
 				}
 			})
 			same := func(topic string, want *stack.Directory) func() bool {
@@ -57,18 +58,18 @@ func TestDirectoriesFollowTheState(t *testing.T) {
 			shown := c.Directory("shop_front")
 
 			d = with(d, 7, func(e *stack.Endpoint) { e.Ready = false })
-			at := core.file("shop_front", d, stack.EndpointKey("t0007"))
+			at := core.setDirectory("shop_front", d, stack.EndpointKey("t0007"))
 			eventually(t, "one container's change is told", same("shop_front", d))
 			if shown.Endpoints[7].Ready != true {
 				t.Error("a directory was changed in place")
 			}
-			eventually(t, "the index is that of the change", func() bool { return c.Index() >= at })
+			eventually(t, "the index is that of the change", func() bool { _, index := c.replica.snapshot(); return index >= at })
 
 			shown = c.Directory("shop_front")
 			core.subscribe("n1", "", "other", "shop_front")
 			eventually(t, "another network's directory is there", same("other", directory(3)))
 			core.setView(View{Cluster: "c1"})
-			core.file("shop_front", d) // all of it may have changed, and has not
+			core.setDirectory("shop_front", d) // all of it may have changed, and has not
 			core.place("n1", task("x", &stack.Service{Name: "s"}, &stack.Stack{Name: "st"}))
 			eventually(t, "the task is there", func() bool { return ids(c) == "x" })
 			if c.Directory("shop_front") != shown {
@@ -77,7 +78,7 @@ func TestDirectoriesFollowTheState(t *testing.T) {
 
 			d = directory(39)
 			d.Services, d.Published = nil, []stack.Published{{Service: "shop/web", Ports: []stack.Port{{HostPort: 80, ContainerPort: 80}}}}
-			core.file("shop_front", d, stack.EndpointKey("t0007"), stack.EndpointKey("t0039"), stack.ServiceKey("shop/web"), stack.PublishedKey("shop/web"))
+			core.setDirectory("shop_front", d, stack.EndpointKey("t0007"), stack.EndpointKey("t0039"), stack.ServiceKey("shop/web"), stack.PublishedKey("shop/web"))
 			eventually(t, "what goes is gone", same("shop_front", d))
 			core.subscribe("n1", "other")
 			eventually(t, "the network that the node has left is forgotten", func() bool { return c.Directory("shop_front") == nil })
@@ -93,8 +94,8 @@ func TestDirectoriesFollowTheState(t *testing.T) {
 func TestDirectoriesOutliveTheLeader(t *testing.T) {
 	w, core := newWorld(t, "m1", "m2"), newCore()
 	d := directory(200)
-	core.file("shop_front", d)
-	core.file("idle", directory(2))
+	core.setDirectory("shop_front", d)
+	core.setDirectory("idle", directory(2))
 	core.subscribe("n1", "shop_front", "idle")
 	stop := w.lead("m1", core)
 	file := filepath.Join(t.TempDir(), "cache")
@@ -105,10 +106,10 @@ func TestDirectoriesOutliveTheLeader(t *testing.T) {
 	idle := c.Directory("idle")
 	w.elect("")
 	if err := stop(); err == nil {
-		t.Error("a reign ended by itself")
+		t.Error("a term ended by itself")
 	}
 	d = with(d, 9, func(e *stack.Endpoint) { e.IPv4 = "10.1.9.9" })
-	core.file("shop_front", d, stack.EndpointKey("t0009"))
+	core.setDirectory("shop_front", d, stack.EndpointKey("t0009"))
 	w.lead("m2", core)
 	eventually(t, "the next leader tells what has changed", func() bool { return cmp.Equal(d, c.Directory("shop_front")) })
 	if c.Directory("idle") != idle {
@@ -125,42 +126,30 @@ func TestDirectoriesOutliveTheLeader(t *testing.T) {
 
 // TestHalfAnUpdateIsNone: the leader goes while it tells of a large directory.
 func TestHalfAnUpdateIsNone(t *testing.T) {
-	m, core := newMirror(), newCore()
-	core.file("shop_front", directory(20))
-	core.subscribe("n1", "shop_front")
-	call := func() []update {
-		r := newReign(NewServer(ServerConfig{Node: "m"}), core)
-		h := &hello{}
-		m.greet(h)
-		s := &session{reign: r, node: "n1", wake: make(chan struct{}, 1), topics: map[string]bool{}}
-		subs := &subscriptions{session: s, topics: map[string]*reader{}, kept: h.Topics}
-		list, err := subs.next(true, map[string]bool{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return pin([]update{{}}, nil, list)
-	}
-	take := func(parts []update) {
-		for i := range parts {
-			if err := m.take(&parts[i]); err != nil {
-				t.Fatal(err)
-			}
+	c, core := NewClient(ClientConfig{Node: "n"}), newCore()
+	core.setDirectory("shop_front", directory(20))
+	core.subscribe("n", "shop_front")
+	call := func() []*update { return newLink(t, core, c.replica).parts() }
+	take := func(parts []*update) {
+		s := idleSession(c)
+		for _, u := range parts {
+			must(t, s.handleUpdate(u))
 		}
 	}
 	take(call())
-	shown := m.directory("shop_front")
+	shown := c.Directory("shop_front")
 	d := directory(9000)
-	core.file("shop_front", d)
+	core.setDirectory("shop_front", d)
 	parts := call()
 	if len(parts) < 3 {
 		t.Fatalf("%d parts", len(parts))
 	}
 	take(parts[:2])
-	if m.directory("shop_front") != shown {
+	if c.Directory("shop_front") != shown {
 		t.Error("half an update is shown")
 	}
 	take(call())
-	if diff := cmp.Diff(d, m.directory("shop_front")); diff != "" {
+	if diff := cmp.Diff(d, c.Directory("shop_front")); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -169,8 +158,8 @@ func TestHalfAnUpdateIsNone(t *testing.T) {
 func TestAChangeIsToldToItsReadersOnly(t *testing.T) {
 	w, core := newWorld(t, "m1"), newCore()
 	d := directory(500)
-	core.file("shop_front", d)
-	core.file("other", directory(3))
+	core.setDirectory("shop_front", d)
+	core.setDirectory("other", directory(3))
 	core.subscribe("n1", "shop_front")
 	core.subscribe("n2", "other")
 	w.lead("m1", core)
@@ -181,7 +170,7 @@ func TestAChangeIsToldToItsReadersOnly(t *testing.T) {
 	for i := range 20 {
 		d = with(d, i, func(e *stack.Endpoint) { e.Ready = !e.Ready })
 		changed, began := c1.Changed(), time.Now()
-		core.file("shop_front", d, stack.EndpointKey(d.Endpoints[i].ID))
+		core.setDirectory("shop_front", d, stack.EndpointKey(d.Endpoints[i].ID))
 		<-changed
 		longest = max(longest, time.Since(began))
 		if c1.Directory("shop_front").Endpoints[i].Ready {

@@ -2,67 +2,26 @@ package dispatch
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"google.golang.org/grpc/metadata"
-
 	"github.com/dhow-project/dhow/stack"
 )
 
-// desk is a session's stream without a network, with the node's mirror at its end.
-type desk struct {
-	ctx     context.Context
-	mirror  *mirror
-	whole   chan struct{} // a whole update has been taken in
-	bytes   *atomic.Int64
-	updates *atomic.Int64
-}
-
-func (d *desk) Context() context.Context     { return d.ctx }
-func (d *desk) SetHeader(metadata.MD) error  { return nil }
-func (d *desk) SendHeader(metadata.MD) error { return nil }
-func (d *desk) SetTrailer(metadata.MD)       {}
-func (d *desk) RecvMsg(any) error            { <-d.ctx.Done(); return d.ctx.Err() }
-
-func (d *desk) SendMsg(m any) error {
-	data, err := json.Marshal(m)
-	if err != nil {
-		return err
-	}
-	d.bytes.Add(int64(len(data)))
-	var got fromServer
-	if err := json.Unmarshal(data, &got); err != nil {
-		return err
-	}
-	if got.Update == nil {
-		return nil
-	}
-	if err := d.mirror.take(got.Update); err != nil {
-		return err
-	}
-	if !got.Update.More {
-		d.updates.Add(1)
-		d.whole <- struct{}{}
-	}
-	return nil
-}
-
-// crowd is what the large test has: containers in networks on nodes.
-type crowd struct {
+// fleet is what the large test has: containers in networks on nodes.
+type fleet struct {
 	core  *fakeCore
 	nodes int
-	desks []*desk
+	peers []*fakePeer
 
 	bytes, updates atomic.Int64
 }
 
-func newCrowd(nodes, networks, services, endpoints int) *crowd {
-	c := &crowd{core: newCore(), nodes: nodes}
+func newFleet(nodes, networks, services, endpoints int) *fleet {
+	c := &fleet{core: newCore(), nodes: nodes}
 	topics := make([]map[string]bool, nodes)
 	for n := range topics {
 		topics[n] = map[string]bool{"": true}
@@ -89,7 +48,7 @@ func newCrowd(nodes, networks, services, endpoints int) *crowd {
 		for t := range topics[n] {
 			c.core.topics[nodeName(n)] = append(c.core.topics[nodeName(n)], t)
 		}
-		c.desks = append(c.desks, &desk{mirror: newMirror(), bytes: &c.bytes, updates: &c.updates})
+		c.peers = append(c.peers, &fakePeer{client: NewClient(ClientConfig{}), bytes: &c.bytes, updates: &c.updates})
 	}
 	return c
 }
@@ -97,28 +56,25 @@ func newCrowd(nodes, networks, services, endpoints int) *crowd {
 func nodeName(n int) string { return fmt.Sprintf("node-%03d", n) }
 
 // call opens a session of each node and waits until all are told.
-func (c *crowd) call(t testing.TB) (r *reign, stop func()) {
-	r = newReign(NewServer(ServerConfig{Node: "m"}), c.core)
+func (c *fleet) call(t testing.TB) (r *leaderTerm, stop func()) {
+	r = idleTerm(t, c.core)
 	ctx, cancel := context.WithCancel(context.Background())
-	if err := r.spread(); err != nil {
+	if err := r.publisher.publish(); err != nil {
 		t.Fatal(err)
 	}
 	var all sync.WaitGroup
-	for n, d := range c.desks {
-		d.ctx, d.whole = ctx, make(chan struct{}, 64)
-		h := &hello{Protocol: protocol}
-		d.mirror.greet(h)
-		all.Go(func() { r.serve(d, nodeName(n), h) })
+	for n, d := range c.peers {
+		d.connect(ctx, &all, r, nodeName(n))
 	}
-	for _, d := range c.desks {
+	for _, d := range c.peers {
 		<-d.whole
 	}
 	return r, func() { cancel(); all.Wait() }
 }
 
 // readers of a network.
-func (c *crowd) readers(network string) (out []*desk) {
-	for n, d := range c.desks {
+func (c *fleet) readers(network string) (out []*fakePeer) {
+	for n, d := range c.peers {
 		for _, t := range c.core.topics[nodeName(n)] {
 			if t == network {
 				out = append(out, d)
@@ -130,10 +86,10 @@ func (c *crowd) readers(network string) (out []*desk) {
 
 // change makes one container ready or not, and waits until all readers of its
 // network know.
-func (c *crowd) change(t testing.TB, r *reign, network string, i int) {
+func (c *fleet) change(t testing.TB, r *leaderTerm, network string, i int) {
 	d := with(c.core.directories[network], i, func(e *stack.Endpoint) { e.Ready = !e.Ready })
-	c.core.file(network, d, stack.EndpointKey(d.Endpoints[i].ID))
-	if err := r.spread(); err != nil {
+	c.core.setDirectory(network, d, stack.EndpointKey(d.Endpoints[i].ID))
+	if err := r.publisher.publish(); err != nil {
 		t.Fatal(err)
 	}
 	for _, d := range c.readers(network) {
@@ -144,7 +100,7 @@ func (c *crowd) change(t testing.TB, r *reign, network string, i int) {
 // TestAChangeCostsWhatItsReadersGet among 5,000 containers of 1,000 services in
 // 200 networks on 100 nodes.
 func TestAChangeCostsWhatItsReadersGet(t *testing.T) {
-	c := newCrowd(100, 200, 1000, 5000)
+	c := newFleet(100, 200, 1000, 5000)
 	began := time.Now()
 	r, stop := c.call(t)
 	t.Logf("all of it: %v, %d bytes for each of %d nodes", time.Since(began).Round(time.Millisecond), c.bytes.Load()/100, c.nodes)
@@ -165,7 +121,7 @@ func TestAChangeCostsWhatItsReadersGet(t *testing.T) {
 		t.Errorf("the state was asked for %d records to tell of one", c.core.asked)
 	}
 	stop()
-	shown := c.desks[0].mirror.directory("net-000")
+	shown := c.peers[0].client.Directory("net-000")
 	c.bytes.Store(0)
 	began = time.Now()
 	_, stop = c.call(t)
@@ -175,7 +131,7 @@ func TestAChangeCostsWhatItsReadersGet(t *testing.T) {
 	if each > 400 {
 		t.Errorf("%d bytes for a node that has all already", each)
 	}
-	if c.desks[0].mirror.directory("net-000") != shown {
+	if c.peers[0].client.Directory("net-000") != shown {
 		t.Error("what has not changed is another pointer")
 	}
 }
@@ -183,18 +139,20 @@ func TestAChangeCostsWhatItsReadersGet(t *testing.T) {
 // BenchmarkDirectoryChange is one container's change, from the state to the
 // sessions of its network's nodes.
 func BenchmarkDirectoryChange(b *testing.B) {
-	c := newCrowd(100, 200, 1000, 5000)
-	r, stop := c.call(b)
-	defer stop()
+	c := newFleet(100, 200, 1000, 5000)
+	r := idleTerm(b, c.core)
+	for n := range c.nodes {
+		_, _, err := r.publisher.subscribe(nodeName(n), &hello{}).next()
+		must(b, err)
+	}
 	d := c.core.directories["net-000"]
 	c.core.directories["net-000"] = with(d, 3, func(*stack.Endpoint) {})
 	b.ReportAllocs()
 	for b.Loop() {
 		e := &c.core.directories["net-000"].Endpoints[3]
 		e.Ready = !e.Ready
-		if _, err := r.topics.spread(Touched{Topics: map[string][]string{"net-000": {stack.EndpointKey(e.ID)}}}); err != nil {
-			b.Fatal(err)
-		}
+		c.core.do(Touched{Topics: map[string][]string{"net-000": {stack.EndpointKey(e.ID)}}}, func() {})
+		must(b, r.publisher.publish())
 	}
 }
 
@@ -202,13 +160,13 @@ func BenchmarkDirectoryChange(b *testing.B) {
 func BenchmarkDirectoryTaken(b *testing.B) {
 	for _, size := range []int{25, 5000} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
-			f, d := newFolder(), directory(size)
-			f.set(d, nil)
+			r, id, d := newReplica(), directoryTable("net"), directory(size)
+			must(b, r.apply(batch{id: {put: splitDirectory(d)}}, 0))
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
 				e := d.Endpoints[i%size]
 				e.Ready = i/size%2 == 1
-				f.set(&stack.Directory{Endpoints: []stack.Endpoint{e}}, []string{stack.EndpointKey(e.ID)})
+				must(b, r.apply(batch{id: {put: table{stack.EndpointKey(e.ID): {value: e}}}}, 0))
 			}
 		})
 	}

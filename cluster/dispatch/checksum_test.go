@@ -10,12 +10,12 @@ import (
 
 // TestEveryFieldCounts but the status, which the node writes.
 func TestEveryFieldCounts(t *testing.T) {
-	base := itemSum(&taskItem{})
-	var item taskItem
+	base := taskSum(&taskValue{})
+	var item taskValue
 	v := reflect.ValueOf(&item).Elem()
 	check := func(name string, f reflect.Value, same bool) {
 		f.Set(filled(t, f.Type()))
-		if (itemSum(&item) == base) != same {
+		if (taskSum(&item) == base) != same {
 			t.Errorf("a change of %s: same sum is %v, want %v", name, !same, same)
 		}
 		f.SetZero()
@@ -31,18 +31,19 @@ func TestEveryFieldCounts(t *testing.T) {
 		}
 		check(name, v.Field(i), name == "Sum")
 	}
-	item = taskItem{Task: stack.Task{Status: stack.TaskStatus{Message: "x"}}}
-	if itemSum(&item); item.Task.Status.Message != "x" {
+	item = taskValue{Task: stack.Task{Status: stack.TaskStatus{Message: "x"}}}
+	taskSum(&item)
+	if item.Task.Status.Message != "x" {
 		t.Error("the status was lost")
 	}
-	a := taskItem{Secrets: map[string]string{"a": "1", "b": "2"}}
-	b := taskItem{Secrets: map[string]string{"a": "2", "b": "1"}}
-	if itemSum(&a) == itemSum(&b) {
+	a := taskValue{Secrets: map[string]string{"a": "1", "b": "2"}}
+	b := taskValue{Secrets: map[string]string{"a": "2", "b": "1"}}
+	if taskSum(&a) == taskSum(&b) {
 		t.Error("maps with other values have one sum")
 	}
-	again := taskItem{Secrets: map[string]string{"b": "2", "a": "1"}}
+	again := taskValue{Secrets: map[string]string{"b": "2", "a": "1"}}
 	for range 20 { // maps are walked in another order each time
-		if itemSum(&a) != itemSum(&again) {
+		if taskSum(&a) != taskSum(&again) {
 			t.Fatal("equal maps have two sums")
 		}
 	}
