@@ -2,32 +2,30 @@ package sim
 
 import (
 	"container/heap"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Agent is a node: it does what it is told after a while, and reports it.
+// Agent simulates a node. It applies its assignments after a delay and reports their status.
 type Agent struct {
 	node       string
 	containers map[string]*container // by task
-	cut        bool                  // neither hears nor is heard; its containers run on
+	cut        bool                  // partitioned; its containers keep running
 	dead       bool                  // as cut, and nothing runs
 	leaseEnd   time.Time
 }
 
 // container is one task on a node.
 type container struct {
-	slot   slot
-	state  stack.TaskState
-	follow stack.Desired
-	done   uint64 // Task.Restarts
-	fails  bool   // ends with an error as soon as it is started
-	job    bool   // ends well as soon as it is started
-	asked  bool   // an event is under way
-	unsaid bool   // its last event could not be reported
+	slot       slot
+	state      stack.TaskState
+	follow     stack.Desired
+	done       uint64 // Task.Restarts
+	fails      bool   // ends with an error as soon as it is started
+	job        bool   // ends well as soon as it is started
+	asked      bool   // an event is under way
+	unreported bool   // its last event could not be reported
 }
 
 // slot is what at most one container is to run for.
@@ -41,11 +39,11 @@ type slot struct {
 const (
 	startTime = 300 * time.Millisecond
 	stopTime  = 200 * time.Millisecond
-	tick      = 50 * time.Millisecond // events are on ticks: agents that speak at once share commands
+	tick      = 50 * time.Millisecond // events are on ticks: agents that report at once share commands
 )
 
-// see takes in what is wanted of a task; nil: it is gone.
-func (a *Agent) see(w *World, id string, t *stack.Task) {
+// assign receives the desired state of a task; nil means that it was deleted.
+func (a *Agent) assign(w *World, id string, t *stack.Task) {
 	c := a.containers[id]
 	if t == nil || t.Node != a.node {
 		if c != nil {
@@ -58,7 +56,7 @@ func (a *Agent) see(w *World, id string, t *stack.Task) {
 		c.fails, c.job = w.behaviour(t)
 		a.containers[id] = c
 	}
-	if !c.behind(t) && !c.unsaid || c.asked && t.Desired == c.follow {
+	if !c.behind(t) && !c.unreported || c.asked && t.Desired == c.follow {
 		return
 	}
 	c.follow, c.done, c.asked = t.Desired, t.Restarts, true
@@ -80,7 +78,7 @@ func (c *container) behind(t *stack.Task) bool {
 	return c.state < stack.TaskRunning
 }
 
-// act brings about what was asked for; false: there is nothing to report.
+// act executes an event and reports whether there is a new status.
 func (a *Agent) act(e event) bool {
 	c := a.containers[e.task]
 	if c == nil || a.dead || !c.asked {
@@ -129,15 +127,15 @@ type event struct {
 	node, task string
 }
 
-// calendar holds events by their moment, in the order in which they were added.
-type calendar struct {
+// eventQueue holds events by their moment, in the order in which they were added.
+type eventQueue struct {
 	moments moments
 	at      map[time.Time][]event
 }
 
-func newCalendar() calendar { return calendar{at: map[time.Time][]event{}} }
+func newEventQueue() eventQueue { return eventQueue{at: map[time.Time][]event{}} }
 
-func (c *calendar) add(e event) {
+func (c *eventQueue) add(e event) {
 	if _, ok := c.at[e.at]; !ok {
 		heap.Push(&c.moments, e.at)
 	}
@@ -145,7 +143,7 @@ func (c *calendar) add(e event) {
 }
 
 // first returns the next moment; zero: nothing is to happen.
-func (c *calendar) first() time.Time {
+func (c *eventQueue) first() time.Time {
 	if len(c.moments) == 0 {
 		return time.Time{}
 	}
@@ -153,7 +151,7 @@ func (c *calendar) first() time.Time {
 }
 
 // take removes and returns all events up to now.
-func (c *calendar) take(now time.Time) (out []event) {
+func (c *eventQueue) take(now time.Time) (out []event) {
 	for len(c.moments) > 0 && !c.moments[0].After(now) {
 		at := heap.Pop(&c.moments).(time.Time)
 		out = append(out, c.at[at]...)
@@ -173,5 +171,3 @@ func (m *moments) Pop() any {
 	*m = (*m)[:len(*m)-1]
 	return last
 }
-
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

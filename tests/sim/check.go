@@ -94,7 +94,7 @@ func (c *checker) Always() error {
 	return bad
 }
 
-// addressesOnce: nobody has the address of another, and who has a node has its addresses.
+// addressesOnce checks that addresses are unique and that every placed task has its own.
 func (c *checker) addressesOnce() error {
 	snap := c.Store.Snapshot()
 	has := map[stack.TaskAddress]string{}
@@ -126,12 +126,12 @@ func (c *checker) addressesOnce() error {
 	return bad
 }
 
-// displaced: a task whose node is lost may have left its address to who came in its place.
+// displaced reports whether a task on a lost node may have left its address to its replacement.
 func (c *checker) displaced(t *stack.Task) bool {
 	return t.Service == "fixed" && c.wasAway(t.Node)
 }
 
-// oneOf: a slot has one wanted task, or two of which one takes over from the other.
+// oneOf checks that a slot has one wanted task, or two of which one takes over from the other.
 func oneOf(tasks []*stack.Task) error {
 	switch {
 	case len(tasks) == 1:
@@ -146,7 +146,7 @@ func oneOf(tasks []*stack.Task) error {
 	return fmt.Errorf("%d wanted tasks: %v", len(tasks), ids)
 }
 
-// runningOnce: of the containers of a slot on nodes that are there, one runs, or
+// runningOnce checks that a slot has one running container on live nodes, or
 // two while one takes over from the other.
 func (c *checker) runningOnce() error {
 	running := map[slot][]string{}
@@ -169,7 +169,7 @@ func (c *checker) runningOnce() error {
 		for _, id := range ids {
 			t := snap.Task(id)
 			if t == nil || t.Replaces != "" || t.Desired == stack.DesiredRemove && c.wasAway(t.Node) {
-				allowed++ // start-first, or what came back with its node and is told to go
+				allowed++ // start-first, or a returned node's container that is being removed
 			}
 		}
 		if len(ids) > allowed {
@@ -234,7 +234,7 @@ func (c *checker) converged(snap *state.Snapshot, sv *state.Service) error {
 	return nil
 }
 
-// sameEverywhere: another manager has the same bytes, and a new leader nothing to do.
+// sameEverywhere checks that another manager has the same bytes, and a new leader nothing to do.
 func (c *checker) sameEverywhere() error {
 	var a, b bytes.Buffer
 	if err := c.Store.Snapshot().Persist(&a); err != nil {

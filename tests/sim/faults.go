@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -10,12 +11,12 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Lease of the agents' sessions: who has not been heard for so long stops what
-// is exclusive by itself.
+// Lease is the length of a node's lease. A node that is cut off for that long
+// stops its exclusive tasks.
 const Lease = 5 * time.Second
 
-// noticed is how long the others take to find a node dead.
-const noticed = 2 * time.Second
+// detectionTime is how long the others take to find a node dead.
+const detectionTime = 2 * time.Second
 
 // Faults is a random schedule of what can happen to a cluster.
 type Faults struct {
@@ -109,8 +110,8 @@ func (f *Faults) note(format string, args ...any) {
 
 func pick[T any](f *Faults, of []T) T { return of[f.rng.IntN(len(of))] }
 
-// Strike does one random thing.
-func (f *Faults) Strike() error {
+// Inject injects one random fault or command.
+func (f *Faults) Inject() error {
 	switch n := f.rng.IntN(20); {
 	case n < 3:
 		return f.lose(true)
@@ -137,7 +138,7 @@ func (f *Faults) Strike() error {
 
 // lose kills a node, or cuts it off: then its containers run on.
 func (f *Faults) lose(kill bool) error {
-	a := f.Agents[pick(f, sortedKeys(f.Agents))]
+	a := f.Agents[pick(f, slices.Sorted(maps.Keys(f.Agents)))]
 	if a.dead || a.cut || f.away() > len(f.Agents)/4 {
 		return nil
 	}
@@ -149,7 +150,7 @@ func (f *Faults) lose(kill bool) error {
 	if f.rng.IntN(4) == 0 {
 		return nil // back before anybody notices, perhaps
 	}
-	if err := f.World.Run(noticed); err != nil && !errors.Is(err, errLost) {
+	if err := f.World.Run(detectionTime); err != nil && !errors.Is(err, errLost) {
 		return err
 	}
 	return f.setNode(a.node, func(n *stack.Node) { n.Down, n.Since = true, f.Now.UnixNano() })
@@ -166,7 +167,7 @@ func (f *Faults) away() (n int) {
 
 // comeBack brings a node back; "": any.
 func (f *Faults) comeBack(id string) error {
-	for _, name := range sortedKeys(f.Agents) {
+	for _, name := range slices.Sorted(maps.Keys(f.Agents)) {
 		a := f.Agents[name]
 		if !a.dead && !a.cut || id != "" && id != name || id == "" && f.rng.IntN(2) == 0 {
 			continue
@@ -219,7 +220,7 @@ func (f *Faults) update() error {
 }
 
 func (f *Faults) availability() error {
-	id := pick(f, sortedKeys(f.Agents))
+	id := pick(f, slices.Sorted(maps.Keys(f.Agents)))
 	av := pick(f, []stack.Availability{stack.Active, stack.Active, stack.Paused, stack.Drain})
 	f.note("%s is %q", id, av)
 	return f.setNode(id, func(n *stack.Node) { n.Availability = av })
@@ -250,7 +251,8 @@ func (f *Faults) refuse() {
 	skip, stored, again := f.rng.IntN(4), f.rng.IntN(2) == 0, f.rng.IntN(2) == 0
 	f.note("a command fails after %d; stored: %v, the leader stays: %v", skip, stored, again)
 	f.Refuse = func() (before, after error) {
-		if skip--; skip >= 0 {
+		skip--
+		if skip >= 0 {
 			return nil, nil
 		}
 		f.Refuse = nil
@@ -287,7 +289,7 @@ func (f *Faults) Go(d time.Duration, check func() error) error {
 func (f *Faults) Heal() error {
 	f.note("heal")
 	f.Refuse = nil
-	for _, id := range sortedKeys(f.Agents) {
+	for _, id := range slices.Sorted(maps.Keys(f.Agents)) {
 		if err := f.comeBack(id); err != nil {
 			return err
 		}

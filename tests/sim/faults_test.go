@@ -29,7 +29,7 @@ func TestFaults(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := newChecker(f)
-		if err := strikeAndHeal(c, 40); err != nil {
+		if err := injectAndHeal(c, 40); err != nil {
 			log := f.Log[max(0, len(f.Log)-25):]
 			t.Fatalf("go test ./tests/sim -run Faults -seed %d: at %v: %v\n%s", s, f.Now.Sub(Start), err, strings.Join(log, "\n"))
 		}
@@ -37,10 +37,10 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// strikeAndHeal strikes again and again, heals in between, and looks whether the cluster settles.
-func strikeAndHeal(c *checker, strikes int) error {
-	for i := range strikes {
-		if err := c.Strike(); err != nil {
+// injectAndHeal injects faults, heals in between, and looks whether the cluster settles.
+func injectAndHeal(c *checker, faults int) error {
+	for i := range faults {
+		if err := c.Inject(); err != nil {
 			return err
 		}
 		if err := c.Go(time.Duration(c.rng.IntN(3000))*time.Millisecond, c.Always); err != nil {
@@ -72,7 +72,7 @@ func TestASeedReplays(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := strikeAndHeal(newChecker(f), 40); err != nil {
+		if err := injectAndHeal(newChecker(f), 40); err != nil {
 			t.Fatal(err)
 		}
 		var b bytes.Buffer

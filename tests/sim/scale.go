@@ -128,7 +128,7 @@ func (s *scale) deploy() error {
 		if err := s.Decide(); err != nil {
 			return err
 		}
-		s.tell()
+		s.dispatch()
 	}
 	return nil
 }
@@ -190,7 +190,7 @@ func (s *scale) restore() error {
 
 func (s *scale) takeOver() error {
 	s.Elect()
-	s.told = s.index
+	s.dispatched = s.index
 	return s.Decide()
 }
 

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/dhow-project/dhow/cluster/address"
@@ -24,18 +26,18 @@ type World struct {
 
 	// Refuse fails a proposal of the loop, before or after it is applied; nil: none.
 	Refuse func() (before, after error)
-	// Seen is told of each command of the loop before it is applied; nil: nobody.
+	// Seen, if set, is called with each command of the loop before it is applied.
 	Seen func([]state.Change)
 	// Follower is fed all commands too, as another manager; nil: there is none.
 	Follower *state.Store
 
-	rng    *rand.Rand
-	index  uint64
-	ids    int
-	wake   time.Time // of the loop; zero: when somebody else stores something
-	unseen int       // reports that the loop has not followed
-	told   uint64    // index up to which agents know
-	events calendar
+	rng        *rand.Rand
+	index      uint64
+	ids        int
+	wake       time.Time // of the loop; zero: when somebody else stores something
+	unseen     int       // reports that the loop has not followed
+	dispatched uint64    // index of the last change that agents have received
+	events     eventQueue
 
 	Times Times
 }
@@ -55,7 +57,7 @@ var Start = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 func NewWorld(seed uint64) *World {
 	w := &World{
 		Store: state.New(), Now: Start, Agents: map[string]*Agent{},
-		rng: rand.New(rand.NewPCG(seed, 1)), events: newCalendar(),
+		rng: rand.New(rand.NewPCG(seed, 1)), events: newEventQueue(),
 	}
 	w.Elect()
 	return w
@@ -155,7 +157,7 @@ func (w *World) Decide() error {
 // Step lets the agents see what was decided, goes on to the next moment at which
 // something happens, and lets it happen. False: nothing will, before until.
 func (w *World) Step(until time.Time) (bool, error) {
-	w.tell()
+	w.dispatch()
 	next := w.events.first()
 	if !w.wake.IsZero() && (next.IsZero() || w.wake.Before(next)) {
 		next = w.wake
@@ -167,7 +169,7 @@ func (w *World) Step(until time.Time) (bool, error) {
 	if next.After(w.Now) {
 		w.Now = next
 	}
-	if err := w.happen(); err != nil {
+	if err := w.runEvents(); err != nil {
 		return false, err
 	}
 	return true, w.Decide()
@@ -187,15 +189,15 @@ func (w *World) Run(d time.Duration) error {
 	}
 }
 
-// reportBatch is how many reports share a command, as when many agents speak at once.
+// reportBatch is how many reports share a command, as when many agents report at once.
 const reportBatch = 1000
 
 // decideAfter is how many reports at one moment the loop is behind at most: it
 // runs beside them.
 const decideAfter = 10_000
 
-// happen lets the agents do what is due and report it.
-func (w *World) happen() error {
+// runEvents lets the agents do what is due and report it.
+func (w *World) runEvents() error {
 	var changes []state.Change
 	for _, e := range w.events.take(w.Now) {
 		a := w.Agents[e.node]
@@ -203,7 +205,8 @@ func (w *World) happen() error {
 			continue
 		}
 		c := a.containers[e.task]
-		if c.unsaid = a.cut; a.cut {
+		c.unreported = a.cut
+		if a.cut {
 			continue
 		}
 		changes = append(changes, state.Change{Status: &state.Status{Task: e.task, Status: c.status(w.Now)}})
@@ -215,7 +218,8 @@ func (w *World) happen() error {
 				return err
 			}
 			changes = nil
-			if w.unseen += reportBatch; w.unseen < decideAfter {
+			w.unseen += reportBatch
+			if w.unseen < decideAfter {
 				continue
 			}
 			w.unseen = 0
@@ -230,13 +234,13 @@ func (w *World) happen() error {
 	return w.Propose(changes...)
 }
 
-// tell lets agents know of their tasks.
-func (w *World) tell() {
-	touched, now, known := w.Store.Since(w.told)
+// dispatch sends the changed tasks to the agents.
+func (w *World) dispatch() {
+	touched, now, known := w.Store.Since(w.dispatched)
 	snap := w.Store.Snapshot()
-	w.told = now
+	w.dispatched = now
 	if !known {
-		for _, id := range sortedKeys(w.Agents) {
+		for _, id := range slices.Sorted(maps.Keys(w.Agents)) {
 			w.resync(id)
 		}
 		return
@@ -244,12 +248,12 @@ func (w *World) tell() {
 	for i := range touched {
 		t := &touched[i]
 		if a := w.Agents[t.Node]; t.Table == state.TableTask && a != nil && !a.cut && !a.dead {
-			a.see(w, t.Key, snap.Task(t.Key))
+			a.assign(w, t.Key, snap.Task(t.Key))
 		}
 	}
 }
 
-// resync tells a node all that is wanted of it, as after a new session.
+// resync sends a node all its tasks, as in a new session.
 func (w *World) resync(node string) {
 	a := w.Agents[node]
 	if a.cut || a.dead {
@@ -258,11 +262,11 @@ func (w *World) resync(node string) {
 	wanted := map[string]bool{}
 	for _, t := range w.Store.Snapshot().NodeTasks(node) {
 		wanted[t.ID] = true
-		a.see(w, t.ID, t)
+		a.assign(w, t.ID, t)
 	}
-	for _, id := range sortedKeys(a.containers) {
+	for _, id := range slices.Sorted(maps.Keys(a.containers)) {
 		if !wanted[id] {
-			a.see(w, id, nil)
+			a.assign(w, id, nil)
 		}
 	}
 }
