@@ -13,26 +13,26 @@ import (
 	"github.com/dhow-project/dhow/volumes"
 )
 
-// A node that comes back may find that a volume of its was restored on another
-// one meanwhile. Services use that one now. What is here keeps its content and
-// gets a name of its own, so that no name means two things; a person decides.
+// A returning node may find that one of its volumes was restored on another node,
+// where services now use it. The local volume keeps its content and is renamed,
+// so that one name never means two volumes. The user decides what becomes of it.
 
-// asideEvery is how often a volume is looked at whose users are on their way out.
+// asideEvery is the retry interval for a volume that containers still use.
 const asideEvery = time.Second
 
-// asideFormat of the time in a volume's new name.
+// asideFormat formats the time in a volume's new name.
 const asideFormat = "20060102T150405"
 
 // setAside renames such volumes, each when its last container is gone.
 func (n *node) setAside(ctx context.Context) error {
-	told := map[string]bool{} // volumes in use, that the log has named
+	logged := map[string]bool{} // volumes whose failed rename was logged
 	for {
 		changed := n.cluster.Changed()
 		view, _ := n.cluster.View()
 		wait := false
 		for _, r := range view.Restored {
 			if slices.Contains(r.Stale, n.cluster.Self()) {
-				wait = n.setAsideOne(ctx, r, told) || wait
+				wait = n.setAsideOne(ctx, r, logged) || wait
 			}
 		}
 		var again <-chan time.Time
@@ -48,8 +48,8 @@ func (n *node) setAside(ctx context.Context) error {
 	}
 }
 
-// setAsideOne reports whether it is to be tried again.
-func (n *node) setAsideOne(ctx context.Context, r dispatch.Restored, told map[string]bool) (again bool) {
+// setAsideOne renames one volume and reports whether to retry.
+func (n *node) setAsideOne(ctx context.Context, r dispatch.Restored, logged map[string]bool) (again bool) {
 	v, err := n.volumes.Inspect(ctx, r.Name)
 	if err != nil || v.Created.UnixNano() >= r.Time { // none, or one that was made here since
 		return false
@@ -63,18 +63,18 @@ func (n *node) setAsideOne(ctx context.Context, r dispatch.Restored, told map[st
 		log.Warn("volume was restored on another node; what this node has is set aside under another name", "name", next)
 		return false
 	case errors.As(err, &used):
-		if !told[r.Name] {
+		if !logged[r.Name] {
 			log.Warn("volume was restored on another node; what this node has is set aside when its containers are gone", "containers", used.Users)
 		}
-		told[r.Name] = true
+		logged[r.Name] = true
 		return true
 	case errors.Is(err, runtime.ErrNotFound):
 		return false
 	}
-	if !told[r.Name] {
+	if !logged[r.Name] {
 		log.Error("set volume aside", "error", err)
 	}
-	told[r.Name] = true
+	logged[r.Name] = true
 	return true
 }
 

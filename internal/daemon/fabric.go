@@ -13,7 +13,7 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// source fits overlaynet.Source.
+// source implements overlaynet.Source.
 type source struct{ *member.Node }
 
 // Fabric is how this machine reaches the containers of others.
@@ -34,17 +34,17 @@ func (s source) Leave(ctx context.Context, id, network string) error {
 	return s.LeaveNetwork(ctx, id, network)
 }
 
-// vxlanPort is the one that is registered for VXLAN, as the field's tools have it.
+// vxlanPort is the IANA port for VXLAN.
 const vxlanPort = 4789
 
-// What VXLAN adds to a packet, bytes: Ethernet, VXLAN, UDP, and IPv4 or IPv6.
+// The overhead of VXLAN in bytes: Ethernet, VXLAN, UDP, and IPv4 or IPv6.
 const (
 	overhead4 = 14 + 8 + 8 + 20
 	overhead6 = 14 + 8 + 8 + 40
 )
 
-// fabric is what a view says of the links between nodes. A member that was told
-// nothing yet knows of none.
+// fabric derives the links between nodes from a view. They are unknown on a member
+// that has not received a view yet.
 func fabric(self string, v dispatch.View, member bool) overlaynet.Fabric {
 	if !member {
 		return overlaynet.Fabric{Known: true, Node: self}
@@ -61,7 +61,7 @@ func fabric(self string, v dispatch.View, member bool) overlaynet.Fabric {
 		if !addr.IsValid() {
 			continue
 		}
-		control, _ := netip.ParseAddrPort(n.Addr) // invalid: it is a name, or nowhere
+		control, _ := netip.ParseAddrPort(n.Addr) // invalid for a host name or no address
 		p := overlaynet.Peer{Addr: addr, Control: control, Down: n.Down}
 		if n.Number > 0 && n.Number <= 0xffff {
 			p.Number = uint16(n.Number)
@@ -87,12 +87,12 @@ func overhead(underlay netip.Addr) int {
 	return overhead4
 }
 
-// dataAddr is where a node takes containers' traffic: as it says itself, else
-// where its cluster port is.
+// dataAddr returns a node's address for container traffic. It defaults to the
+// address of the cluster port.
 func dataAddr(n dispatch.Node) netip.Addr {
 	host := n.DataAddr
 	if host == "" {
-		host, _, _ = net.SplitHostPort(n.Addr) // "": it is nowhere
+		host, _, _ = net.SplitHostPort(n.Addr) // empty if the node has no address
 	}
 	a, err := netip.ParseAddr(host)
 	if err != nil {
@@ -101,11 +101,11 @@ func dataAddr(n dispatch.Node) netip.Addr {
 	return a.Unmap()
 }
 
-// watchAgain is between two tries to hear of changes of the host's links; the
-// node looks by itself once a minute.
+// watchAgain is the retry interval for watching the host's links. The node also
+// polls them once a minute.
 const watchAgain = 10 * time.Second
 
-// tellFacts has the cluster told when this host's links, addresses or routes change.
+// tellFacts notifies the cluster when this host's links, addresses or routes change.
 func (n *node) tellFacts(ctx context.Context) error {
 	for {
 		err := n.links.WatchHost(ctx, n.cluster.Moved)
