@@ -70,7 +70,7 @@ func TestTheTasksAreKeptForAStartWithoutManagers(t *testing.T) {
 		t.Errorf("view %+v", v)
 	}
 
-	// The next leader's word replaces it, with secrets.
+	// The next leader's batch replaces it, with secrets.
 	w := newWorld(t, "m1")
 	core := newCore()
 	a := want[0]
@@ -120,7 +120,7 @@ func TestAFileThatCannotBeUsedIsAsGoodAsNone(t *testing.T) {
 	}
 }
 
-// TestWhatIsKnownAtTheEndIsKept, however soon after it was told the end comes.
+// TestWhatIsKnownAtTheEndIsKept, however soon after it was sent the end comes.
 func TestWhatIsKnownAtTheEndIsKept(t *testing.T) {
 	for i := range 20 {
 		cfg := ClientConfig{Node: "n1", Cluster: "c1", Cache: filepath.Join(t.TempDir(), "f")}

@@ -11,7 +11,7 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Bounds of what a peer may send, far above what is of use.
+// Bounds of what a peer may send, far above normal use.
 const (
 	maxReports     = 4096
 	maxTasks       = 100_000  // of one node
@@ -23,16 +23,11 @@ const (
 	maxCount       = 1 << 40  // restarts
 )
 
-// check refuses a message that breaks the rules; first is the greeting.
+// check refuses a message that breaks the rules; the first one must be a hello.
 func (m *fromClient) check(first bool) error {
-	n := 0
-	for _, set := range []bool{m.Hello != nil, m.Beat != nil, m.Report != nil, m.Describe != nil} {
-		if set {
-			n++
-		}
-	}
+	n := countTrue(m.Hello != nil, m.Beat != nil, m.Report != nil, m.Describe != nil)
 	if n != 1 || first != (m.Hello != nil) {
-		return errors.New("a session begins with a greeting, and each message says one thing")
+		return errors.New("a session begins with a hello, and each message says one thing")
 	}
 	switch {
 	case m.Hello != nil:
@@ -59,7 +54,7 @@ func (h *hello) check() error {
 		return fmt.Errorf("a leader's ID of %d bytes", len(h.Lost))
 	}
 	for id := range h.Tasks {
-		if !name(id) {
+		if !validName(id) {
 			return fmt.Errorf("task ID of %d bytes", len(id))
 		}
 	}
@@ -69,7 +64,7 @@ func (h *hello) check() error {
 	return h.Description.check()
 }
 
-// checkTopics bounds what the node says that it has of directories.
+// checkTopics bounds the digests of directories.
 func (h *hello) checkTopics() error {
 	if len(h.Topics) > maxTopics {
 		return fmt.Errorf("%d topics: too many", len(h.Topics))
@@ -89,14 +84,14 @@ func (r *report) check() error {
 	return nil
 }
 
-// usable are the statuses that can be stored, the last one of each task, and why
-// the first other one cannot.
+// usable returns the last valid status of each task, and the error of the first
+// invalid one.
 func (r *report) usable() (out []stack.TaskReport, bad error) {
 	out = make([]stack.TaskReport, 0, len(r.Reports))
 	at := make(map[string]int, len(r.Reports))
 	for _, s := range r.Reports {
 		err := checkStatus(s.Status)
-		if err == nil && !name(s.Task) {
+		if err == nil && !validName(s.Task) {
 			err = fmt.Errorf("ID of %d bytes", len(s.Task))
 		}
 		if err != nil {
@@ -115,7 +110,7 @@ func (r *report) usable() (out []stack.TaskReport, bad error) {
 	return out, bad
 }
 
-// checkStatus lets a node only say what its agent could have seen.
+// checkStatus refuses a status that no agent could have produced.
 func checkStatus(s stack.TaskStatus) error {
 	if s.State < stack.TaskNew || s.State > stack.TaskRemoved {
 		return fmt.Errorf("state %d", s.State)
@@ -124,7 +119,7 @@ func checkStatus(s stack.TaskStatus) error {
 		return fmt.Errorf("message of %d bytes", len(s.Message))
 	}
 	if y := s.Time.UTC().Year(); y < 1 || y > 9999 {
-		return fmt.Errorf("time in the year %d", y) // JSON has none for it
+		return fmt.Errorf("time in the year %d", y) // JSON cannot encode it
 	}
 	if s.Restarts > maxCount || s.RestartCount < 0 || s.RestartCount > maxCount || s.ExitCode < math.MinInt32 || s.ExitCode > math.MaxUint32 {
 		return errors.New("a number is out of bounds")
@@ -133,7 +128,7 @@ func checkStatus(s stack.TaskStatus) error {
 		return errors.New("a field is too long")
 	}
 	for target, volume := range s.Anonymous {
-		if len(target) > maxText || !name(volume) {
+		if len(target) > maxText || !validName(volume) {
 			return errors.New("an anonymous volume's name is too long")
 		}
 	}
@@ -148,7 +143,7 @@ func (d *Description) check() error {
 	}
 	for _, list := range [][]string{d.Images, d.Volumes} {
 		for _, s := range list {
-			if !name(s) {
+			if !validName(s) {
 				return fmt.Errorf("name of %d bytes", len(s))
 			}
 		}
@@ -159,15 +154,15 @@ func (d *Description) check() error {
 // bounded leaves out what a leader would refuse.
 func (d Description) bounded() Description {
 	names := func(list []string) []string {
-		list = slices.DeleteFunc(slices.Clone(list), func(s string) bool { return !name(s) })
+		list = slices.DeleteFunc(slices.Clone(list), func(s string) bool { return !validName(s) })
 		return list[:min(len(list), maxNames)]
 	}
 	d.Images, d.Volumes = names(d.Images), names(d.Volumes)
 	return d
 }
 
-// bounded cuts a message that a leader would refuse.
-func bounded(list []stack.TaskReport) []stack.TaskReport {
+// truncateMessages shortens the status messages that a leader would refuse.
+func truncateMessages(list []stack.TaskReport) []stack.TaskReport {
 	list = slices.Clone(list)
 	for i := range list {
 		if m := list[i].Status.Message; len(m) > maxMessageText {
@@ -177,18 +172,13 @@ func bounded(list []stack.TaskReport) []stack.TaskReport {
 	return list
 }
 
-func name(s string) bool { return s != "" && len(s) <= maxText }
+func validName(s string) bool { return s != "" && len(s) <= maxText }
 
-// check refuses a leader's message that breaks the rules; first is the welcome, or a refusal.
+// check refuses a leader's message that breaks the rules; the first one must be a welcome or a bye.
 func (m *fromServer) check(first bool) error {
-	n := 0
-	for _, set := range []bool{m.Welcome != nil, m.Ack != nil, m.Reported != nil, m.Update != nil, m.Bye != nil} {
-		if set {
-			n++
-		}
-	}
+	n := countTrue(m.Welcome != nil, m.Ack != nil, m.Reported != nil, m.Update != nil, m.Bye != nil)
 	if n != 1 || m.Bye == nil && first != (m.Welcome != nil) {
-		return errors.New("the manager's message is none of a session")
+		return errors.New("the manager's message does not fit the session protocol")
 	}
 	switch {
 	case m.Welcome != nil:
@@ -207,4 +197,13 @@ func (t Terms) check() error {
 		return fmt.Errorf("lease of %v with a heartbeat each %v", t.Lease, t.Beat)
 	}
 	return nil
+}
+
+func countTrue(flags ...bool) (n int) {
+	for _, set := range flags {
+		if set {
+			n++
+		}
+	}
+	return n
 }

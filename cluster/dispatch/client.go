@@ -101,8 +101,8 @@ func (c *Client) View() View { return c.replica.readView() }
 // ports (""); nil if it is unknown. The pointer changes only with the content.
 func (c *Client) Directory(topic string) *stack.Directory { return c.replica.readDirectory(topic) }
 
-// Term returns the start and the end of the latest lease; zero if there never was one.
-func (c *Client) Term() (from, until time.Time) {
+// Lease returns the start and the end of the latest lease; zero if there never was one.
+func (c *Client) Lease() (from, until time.Time) {
 	l := c.lease.Load()
 	return l.from, l.until
 }
@@ -135,7 +135,7 @@ func (c *Client) Report(ctx context.Context, reports []stack.TaskReport) error {
 	for part := range slices.Chunk(reports, reportSize) {
 		s, err := c.awaitSession(ctx)
 		if err == nil {
-			err = s.report(ctx, bounded(part))
+			err = s.report(ctx, truncateMessages(part))
 		}
 		if err != nil {
 			return fmt.Errorf("report status: %w", err)

@@ -7,49 +7,44 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Core is what sessions need of the manager that leads.
+// Core is the leader's state as the dispatcher needs it. The dispatcher keeps
+// what the methods return, so Core must not change it afterwards.
 type Core interface {
 	// Changed is closed at the next change of the state.
 	Changed() <-chan struct{}
-	// Index is of the last change of the state: what was read before has no later one.
+	// Index returns the index of the last change. No earlier read has seen a later one.
 	Index() uint64
-	// Touched says whom the changes after index since concern. What is read
-	// after it returned has at least these changes.
+	// Touched summarises the changes after an index. Later reads include them.
 	Touched(since uint64) Touched
 	// Assignments returns all tasks of a node, with what it needs to run them.
 	Assignments(node string) []stack.Assignment
 	// View returns what all nodes know of the cluster.
 	View() View
-	// Topics are the networks of which a node is told, by name, sorted: those of
-	// its tasks and plain containers, and "", that of published ports, when it
-	// takes part in them. They may change when Touched names the node.
+	// Topics names the directories that a node needs: the networks of its
+	// containers, and "" for published ports. They change only when Touched
+	// names the node.
 	Topics(node string) []string
-	// Directory returns what is known of a topic; with keys, what is known of
-	// these alone: a key that the answer has no record of is gone. It is the
-	// caller's.
+	// Directory returns the given keys of a topic, or all for nil. A key that
+	// the result lacks has been deleted.
 	Directory(topic string, keys []string) *stack.Directory
-	// Verify returns nil when this manager has led the cluster at some moment after the call.
+	// Verify returns nil if this manager was the leader at some moment after the call.
 	Verify(ctx context.Context) error
-	// Hello takes in what a node says of itself, at the start of its session
-	// and when that changes.
+	// Hello stores a node's description, at the start of a session and after a change.
 	Hello(ctx context.Context, node string, d Description) error
-	// Report stores what a node observed; tasks that are not the node's are left out.
+	// Report stores task statuses. It ignores those of other nodes' tasks.
 	Report(ctx context.Context, node string, reports []stack.TaskReport) error
 }
 
-// ErrRefused is wrapped by an error of Hello that the same description will always have.
+// ErrRefused marks an error of Hello that a retry cannot fix.
 var ErrRefused = errors.New("refused")
 
-// Touched is whom changes of the state concern.
+// Touched says which records some changes of the state may have affected.
 type Touched struct {
-	Index uint64              // of the last change: the next call's since
-	All   bool                // everybody: what changed is not known
-	View  bool                // View may answer differently
-	Nodes map[string][]string // by node: the tasks touched; nil: its other tasks may have changed too
-
-	// Topics are the keys of what changed in a topic's directory; nil: all of it
-	// may have changed. Who has missed something (All) has missed it of all topics.
-	Topics map[string][]string
+	Index  uint64              // of the last change
+	All    bool                // anything may have changed
+	View   bool                // View may answer differently
+	Nodes  map[string][]string // task IDs by node; nil: all its tasks
+	Topics map[string][]string // keys by topic; nil: the whole directory
 }
 
 // View is what every node knows of the cluster.
@@ -70,7 +65,7 @@ type Restored struct {
 	Name  string   `json:"name"`
 	Node  string   `json:"node"`
 	Time  int64    `json:"time"`            // Unix nanoseconds
-	Stale []string `json:"stale,omitempty"` // IDs of nodes whose volume of this name is not the one, if it is older
+	Stale []string `json:"stale,omitempty"` // IDs of nodes that may have an outdated volume of this name
 }
 
 // Node is a node as the others know it.
@@ -108,9 +103,9 @@ func (v View) Managers() []string {
 	return out
 }
 
-// Description is what a node says of itself.
+// Description is a node's own account of its machine.
 type Description struct {
-	Node    stack.Node `json:"node"`              // facts of the machine; what only managers decide is left alone
+	Node    stack.Node `json:"node"`              // the leader ignores the fields that managers own
 	Images  []string   `json:"images,omitempty"`  // IDs and digests of the images it has, sorted
 	Volumes []string   `json:"volumes,omitempty"` // names of the volumes it has, sorted
 }

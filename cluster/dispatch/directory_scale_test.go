@@ -55,7 +55,7 @@ func newFleet(nodes, networks, services, endpoints int) *fleet {
 
 func nodeName(n int) string { return fmt.Sprintf("node-%03d", n) }
 
-// call opens a session of each node and waits until all are told.
+// call opens a session of each node and waits until all are updated.
 func (c *fleet) call(t testing.TB) (r *leaderTerm, stop func()) {
 	r = idleTerm(t, c.core)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -112,7 +112,7 @@ func TestAChangeCostsWhatItsReadersGet(t *testing.T) {
 	c.change(t, r, "net-007", 3)
 	t.Logf("one container's change: %v, %d bytes for %d nodes", time.Since(began).Round(10*time.Microsecond), c.bytes.Load(), readers)
 	if n := int(c.updates.Load()); n != readers || readers > 30 {
-		t.Errorf("%d nodes were told, %d have something in the network", n, readers)
+		t.Errorf("%d nodes were updated, %d have something in the network", n, readers)
 	}
 	if n := c.bytes.Load() / int64(readers); n > 700 {
 		t.Errorf("one container's change is %d bytes for each node", n)

@@ -53,13 +53,13 @@ func TestDirectoriesFollowTheState(t *testing.T) {
 			}
 			eventually(t, "the directory is there", same("shop_front", d))
 			if c.Directory("other") != nil {
-				t.Error("a network that the node has nothing in is told of")
+				t.Error("a network that the node has nothing in is sent")
 			}
 			shown := c.Directory("shop_front")
 
 			d = with(d, 7, func(e *stack.Endpoint) { e.Ready = false })
 			at := core.setDirectory("shop_front", d, stack.EndpointKey("t0007"))
-			eventually(t, "one container's change is told", same("shop_front", d))
+			eventually(t, "one container's change is sent", same("shop_front", d))
 			if shown.Endpoints[7].Ready != true {
 				t.Error("a directory was changed in place")
 			}
@@ -124,7 +124,7 @@ func TestDirectoriesOutliveTheLeader(t *testing.T) {
 	}
 }
 
-// TestHalfAnUpdateIsNone: the leader goes while it tells of a large directory.
+// TestHalfAnUpdateIsNone: the leader goes while it sends a large directory.
 func TestHalfAnUpdateIsNone(t *testing.T) {
 	c, core := NewClient(ClientConfig{Node: "n"}), newCore()
 	core.setDirectory("shop_front", directory(20))
@@ -154,8 +154,8 @@ func TestHalfAnUpdateIsNone(t *testing.T) {
 	}
 }
 
-// TestAChangeIsToldToItsReadersOnly, within a fifth of a second.
-func TestAChangeIsToldToItsReadersOnly(t *testing.T) {
+// TestAChangeIsSentToItsReadersOnly, within a fifth of a second.
+func TestAChangeIsSentToItsReadersOnly(t *testing.T) {
 	w, core := newWorld(t, "m1"), newCore()
 	d := directory(500)
 	core.setDirectory("shop_front", d)
@@ -164,7 +164,7 @@ func TestAChangeIsToldToItsReadersOnly(t *testing.T) {
 	core.subscribe("n2", "other")
 	w.lead("m1", core)
 	c1, c2 := w.client("n1", nil), w.client("n2", nil)
-	eventually(t, "both are told", func() bool { return c1.Directory("shop_front") != nil && c2.Directory("other") != nil })
+	eventually(t, "both are updated", func() bool { return c1.Directory("shop_front") != nil && c2.Directory("other") != nil })
 	quiet := c2.Changed()
 	var longest time.Duration
 	for i := range 20 {
@@ -174,13 +174,13 @@ func TestAChangeIsToldToItsReadersOnly(t *testing.T) {
 		<-changed
 		longest = max(longest, time.Since(began))
 		if c1.Directory("shop_front").Endpoints[i].Ready {
-			t.Fatal("the change is not in what was told")
+			t.Fatal("the change is not in what was sent")
 		}
 	}
 	t.Logf("longest: %v", longest)
 	select {
 	case <-quiet:
-		t.Error("a node that has nothing in the network was told")
+		t.Error("a node that has nothing in the network was sent")
 	default:
 	}
 }

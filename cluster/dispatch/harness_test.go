@@ -235,7 +235,7 @@ func idleSession(c *Client) *clientSession {
 }
 
 func holdsLease(c *Client) (bool, time.Time) {
-	_, until := c.Term()
+	_, until := c.Lease()
 	return time.Now().Before(until), until
 }
 

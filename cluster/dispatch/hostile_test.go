@@ -31,7 +31,7 @@ func TestAReportOfNothingsCostsLittle(t *testing.T) {
 	}
 }
 
-// TestOneTaskIsReportedOnce: the last word counts, and only it is stored.
+// TestOneTaskIsReportedOnce: the last status counts, and only it is stored.
 func TestOneTaskIsReportedOnce(t *testing.T) {
 	r := report{Seq: 1}
 	for i := range 4000 {
@@ -77,9 +77,9 @@ func TestHeartbeatsDoNotPileUp(t *testing.T) {
 	}
 }
 
-// TestWhoDoesNotReadIsSentAway: answers do not pile up for a node that reports
+// TestANodeThatDoesNotReadIsDisconnected: answers do not pile up for a node that reports
 // without end and takes no answer.
-func TestWhoDoesNotReadIsSentAway(t *testing.T) {
+func TestANodeThatDoesNotReadIsDisconnected(t *testing.T) {
 	up, down := make(chan *fromClient), make(chan *fromServer)
 	s := newSession(idleTerm(t, newCore()), "n1", pipeEnd(t.Context(), down, up), remoteLimits)
 	ended := make(chan error)
@@ -100,7 +100,7 @@ func TestANodeThatDoesNotReadCannotHoldUpTheEndOfATerm(t *testing.T) {
 	term.end("")
 }
 
-// TestASilentCallEnds: who opens sessions and says nothing does not keep them,
+// TestASilentCallEnds: a node that opens sessions and says nothing does not keep them,
 // and cannot have any number of them.
 func TestASilentCallEnds(t *testing.T) {
 	w := newWorld(t, "m1")

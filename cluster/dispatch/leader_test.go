@@ -39,7 +39,7 @@ func TestALeaderChangeTakesNobodyLong(t *testing.T) {
 	eventually(t, "a session with m2", func() bool { return c.Leader() == "m2" })
 	t.Logf("back after %v", time.Since(since).Round(time.Millisecond))
 	core.place("n1", task("t1", svc, st), task("t2", svc, st))
-	eventually(t, "news from m2", func() bool { return ids(c) == "t1 t2" })
+	eventually(t, "an update from m2", func() bool { return ids(c) == "t1 t2" })
 	if c.Assignments("n1")[0].Service != before {
 		t.Error("what the node had was sent again")
 	}
@@ -102,9 +102,9 @@ func TestASuspectIsLeft(t *testing.T) {
 	eventually(t, "a session with m2", func() bool { return c.Leader() == "m2" })
 }
 
-// TestTheNodesEndComesFirst: while the leader cannot make sure that it leads,
+// TestALeaseEndsOnTheNodeFirst: while the leader cannot make sure that it leads,
 // leases end, and the node's before the leader's view of it.
-func TestTheNodesEndComesFirst(t *testing.T) {
+func TestALeaseEndsOnTheNodeFirst(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h := w.add("m1", quick)
@@ -133,8 +133,8 @@ func TestTheNodesEndComesFirst(t *testing.T) {
 	eventually(t, "a new lease", func() bool { ok, _ := holdsLease(c); return ok })
 }
 
-// TestASilentNodeIsTold: its session ends and its lease is over.
-func TestASilentNodeIsTold(t *testing.T) {
+// TestASilentNodeIsDisconnected: its session ends and its lease is over.
+func TestASilentNodeIsDisconnected(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	h := w.add("m1", quick)

@@ -211,8 +211,8 @@ func TestASlowNodeHoldsNobodyUp(t *testing.T) {
 	}
 }
 
-// TestOnlyWhoIsConcernedIsLookedAt: a change costs what it touches.
-func TestOnlyWhoIsConcernedIsLookedAt(t *testing.T) {
+// TestOnlyAffectedNodesAreRead: a change costs what it touches.
+func TestOnlyAffectedNodesAreRead(t *testing.T) {
 	w := newWorld(t, "m1")
 	core := newCore()
 	st, svc := &stack.Stack{Name: "shop"}, &stack.Service{Name: "web"}
@@ -237,8 +237,8 @@ func TestOnlyWhoIsConcernedIsLookedAt(t *testing.T) {
 	}
 }
 
-// TestTheLastCallCounts: a node has one session.
-func TestTheLastCallCounts(t *testing.T) {
+// TestANewSessionReplacesTheOld: a node has one session.
+func TestANewSessionReplacesTheOld(t *testing.T) {
 	w := newWorld(t, "m1")
 	w.lead("m1", newCore())
 	first := w.raw(t.Context(), "n1", "m1", &hello{Protocol: protocol})
@@ -254,7 +254,7 @@ func TestRulesAreKept(t *testing.T) {
 	w := newWorld(t, "m1")
 	w.lead("m1", newCore())
 	for name, m := range map[string]*fromClient{
-		"no greeting":   {Beat: &heartbeat{1}},
+		"no hello":      {Beat: &heartbeat{1}},
 		"nothing":       {},
 		"two things":    {Hello: &hello{Protocol: protocol}, Beat: &heartbeat{1}},
 		"other version": {Hello: &hello{Protocol: 99}},

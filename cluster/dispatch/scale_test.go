@@ -139,7 +139,7 @@ func TestTenThousandSessions(t *testing.T) {
 		t.Errorf("%d updates for one node's change", n)
 	}
 
-	// One node's address, which all are told.
+	// One node's address, which all receive.
 	start = time.Now()
 	core.do(Touched{View: true}, func() { core.view.Nodes[5].Addr = "10.0.0.9:2377" })
 	if err := r.publisher.publish(); err != nil {
@@ -148,7 +148,7 @@ func TestTenThousandSessions(t *testing.T) {
 	for _, e := range peers {
 		<-e.whole
 	}
-	t.Logf("one node's address, told to all: %v", time.Since(start).Round(time.Millisecond))
+	t.Logf("one node's address, sent to all: %v", time.Since(start).Round(time.Millisecond))
 	core.view.Nodes[5].Addr = "10.0.0.1:2377"
 
 	stop()

@@ -41,7 +41,7 @@ type fenceConfig struct {
 		Assignments(node string) []stack.Assignment
 		Changed() <-chan struct{}
 		Report(ctx context.Context, reports []stack.TaskReport) error
-		Term() (from, until time.Time)
+		Lease() (from, until time.Time)
 	}
 	file  string      // "": write no file
 	alone func() bool // a solo node's lease never expires; may turn false at any time
@@ -162,7 +162,7 @@ func (f *fence) endLocked() int64 {
 	if f.cfg.alone() {
 		return lease.Never
 	}
-	from, until := f.cfg.client.Term()
+	from, until := f.cfg.client.Lease()
 	if until.IsZero() {
 		return f.inherited
 	}

@@ -31,7 +31,7 @@ func (s *session) Assignments(string) []stack.Assignment {
 }
 func (s *session) Changed() <-chan struct{}                         { return nil }
 func (s *session) Report(context.Context, []stack.TaskReport) error { return nil }
-func (s *session) Term() (from, until time.Time) {
+func (s *session) Lease() (from, until time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.from, s.until

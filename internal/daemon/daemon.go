@@ -73,7 +73,7 @@ func (n *node) run(ctx context.Context, l net.Listener, started time.Time) error
 	g.Go(func() error { return named("inventory", n.reportInventory(ctx)) })
 	g.Go(func() error { return named("room", n.watchDisk(ctx)) })
 	g.Go(func() error { return named("images", n.runImageGC(ctx)) })
-	g.Go(func() error { return named("facts", n.tellFacts(ctx)) })
+	g.Go(func() error { return named("facts", n.watchHostLinks(ctx)) })
 	g.Go(func() error { return named("volumes", n.setAside(ctx)) })
 	g.Go(func() error { return named("network", n.network.Run(ctx)) })
 	g.Go(func() error { return named("network events", n.publishNetworkEvents(ctx)) })

@@ -105,8 +105,8 @@ func dataAddr(n dispatch.Node) netip.Addr {
 // polls them once a minute.
 const watchAgain = 10 * time.Second
 
-// tellFacts notifies the cluster when this host's links, addresses or routes change.
-func (n *node) tellFacts(ctx context.Context) error {
+// watchHostLinks notifies the cluster when this host's links, addresses or routes change.
+func (n *node) watchHostLinks(ctx context.Context) error {
 	for {
 		err := n.links.WatchHost(ctx, n.cluster.Moved)
 		if ctx.Err() != nil {
