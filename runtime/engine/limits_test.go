@@ -10,6 +10,7 @@ import (
 
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
+	"github.com/dhow-project/dhow/tests/netlab"
 	"golang.org/x/sys/unix"
 )
 
@@ -59,9 +60,14 @@ func TestLimitsReachTheKernel(t *testing.T) {
 		want = append(want, swapFile)
 	}
 	for _, w := range want {
-		if got := n.group(id, w[0], w[1]); got != w[2] {
-			t.Errorf("%s is %q, want %q", w[1], got, w[2])
-		}
+		t.Run(w[1], func(t *testing.T) {
+			if w[1] == "memory.soft_limit_in_bytes" {
+				netlab.NeedsMemoryReservations(t)
+			}
+			if got := n.group(id, w[0], w[1]); got != w[2] {
+				t.Errorf("got %q, want %q", got, w[2])
+			}
+		})
 	}
 	s, err := n.Stats(n.ctx(), id)
 	n.ok(err)

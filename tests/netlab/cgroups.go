@@ -1,10 +1,12 @@
 package netlab
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"testing"
 )
 
 // remember notes the mark that the engine names its cgroups after. A test may
@@ -48,4 +50,30 @@ func dropGroup(dir string) {
 		}
 	}
 	_ = os.Remove(dir)
+}
+
+// NeedsMemoryReservations skips a test where the kernel drops them. Recent kernels
+// accept a write to the soft limit of cgroup v1 and ignore it.
+func NeedsMemoryReservations(t testing.TB) {
+	t.Helper()
+	group, err := os.MkdirTemp("/sys/fs/cgroup/memory", "dhow-probe")
+	if errors.Is(err, os.ErrNotExist) {
+		return // cgroup v2
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dropGroup(group)
+	const limit = "33554432\n"
+	file := filepath.Join(group, "memory.soft_limit_in_bytes")
+	if err := os.WriteFile(file, []byte(limit), 0); err != nil {
+		t.Fatal(err)
+	}
+	kept, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if string(kept) != limit {
+		t.Skip("NOT RUN: this kernel ignores the soft memory limit of cgroup v1; tests/cgroup2 checks reservations on v2")
+	}
 }

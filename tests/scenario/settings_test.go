@@ -2,7 +2,10 @@ package scenario
 
 import (
 	"fmt"
+	"strings"
 	"testing"
+
+	"github.com/dhow-project/dhow/tests/netlab"
 )
 
 // One service with all settings of a process that a file can make, and one with the opposite.
@@ -75,11 +78,13 @@ func eachCgroup(v1, v2 string) string {
 }
 
 func TestSettingsReachTheProcess(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "what the file says of a process, its limits and its rights is what the kernel enforces", "busybox:latest")
 	s.Write("app.env", "FROM_FILE=x=y\nPLAIN=overridden\n# comment\nQUOTED=\"with space\"\n")
 	s.Compose(settingsFile)
-	t.Setenv("FROM_SHELL", "shell")
-	s.Run("up", "-d", "--wait")
+	if err := s.TryWith(netlab.Input{Dir: s.Dir, Env: []string{"FROM_SHELL=shell"}}, "up", "-d", "--wait").Err(); err != nil {
+		t.Fatal(err)
+	}
 
 	for _, c := range []struct{ what, service, script, want string }{
 		{"user and groups", "tight", "id -u; id -g; grep Groups /proc/self/status | tr -s '\\t ' ' '", "1000\n2000\nGroups: 2000 3000"},
@@ -116,6 +121,9 @@ func TestSettingsReachTheProcess(t *testing.T) {
 		{"processes of another service", "unconfined", "tr '\\0' ' ' < /proc/1/cmdline | grep -c sleep", "1"},
 	} {
 		t.Run(c.what, func(t *testing.T) {
+			if strings.Contains(c.script, "memory.soft_limit_in_bytes") {
+				netlab.NeedsMemoryReservations(t)
+			}
 			if out, code := s.try(c.service, c.script); out != c.want {
 				t.Errorf("%s: %q (exit code %d), want %q", c.service, out, code, c.want)
 			}
