@@ -41,14 +41,14 @@ fuzz: ## every fuzz target for FUZZTIME (10s)
 bench: deps build ## the budgets of docs/performance.md, side by side with runc and, where it answers, Docker (root)
 	@./tests/deps bench
 	@./tests/bench/buildkit/make
-	$(GO) test -run "^$$" -bench . -benchtime 1x -timeout 45m ./tests/bench
-	$(GO) test -run "^$$" -bench Scale -benchtime 1x -timeout 30m ./tests/sim
+	$(GO) test -trimpath -run "^$$" -bench . -benchtime 1x -timeout 45m ./tests/bench
+	$(GO) test -trimpath -run "^$$" -bench Scale -benchtime 1x -timeout 30m ./tests/sim
 
 lint: deps ## gofmt, go vet, golangci-lint
 	./tests/lint
 
 images: deps ## the images of tests and examples: build/images/NAME.tar (root)
-	$(GO) run ./tests/images/mkimages
+	$(GO) run -trimpath ./tests/images/mkimages
 
 deps: ## install what is missing from the distribution's packages (root)
 	@./tests/deps

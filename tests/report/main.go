@@ -26,7 +26,7 @@ type event struct {
 }
 
 // slowest is how many of the slowest tests are listed.
-const slowest = 25
+const slowest = 10
 
 // took is how long a test ran, in seconds of the clock. Packages run side by
 // side, so these do not add up to the whole.
@@ -44,7 +44,7 @@ type totals struct {
 }
 
 func main() {
-	args := append([]string{"test", "-json", "-timeout", "40m"}, os.Args[1:]...)
+	args := append([]string{"test", "-json", "-vet=off", "-timeout", "40m"}, os.Args[1:]...) // tests/lint vets
 	cmd := exec.Command("go", args...)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
