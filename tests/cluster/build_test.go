@@ -21,6 +21,7 @@ services:
 
 // TestABuiltImageRunsOnAll: no registry answers here.
 func TestABuiltImageRunsOnAll(t *testing.T) {
+	t.Parallel()
 	c := New(t, "an image that is built on one node runs on all, and is not built again by an up on another one", 1, 2)
 	c.Compose(built)
 	if err := os.WriteFile(filepath.Join(c.Dir, "Dockerfile"), []byte("FROM busybox:latest\nRUN date > /made\n"), 0o644); err != nil {

@@ -63,6 +63,7 @@ func (c *C) issuer(h *netlab.Host, node string) string {
 }
 
 func TestTheAuthorityIsRotated(t *testing.T) {
+	t.Parallel()
 	c := New(t, "the authority is replaced, and nobody is cut off meanwhile", 3, 1)
 	a, w := c.Hosts[0], c.Hosts[3]
 	stop := c.writes(w.Name, c.Hosts[1], w)

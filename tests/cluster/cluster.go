@@ -31,6 +31,9 @@ func New(t testing.TB, sentence string, managers, workers int, images ...string)
 	}
 	t.Log(sentence)
 	c := &C{TB: t, Lab: netlab.New(t), Managers: managers, Dir: t.TempDir()}
+	if _, test := t.(*testing.T); test { // a benchmark pays for the disk, as users do
+		c.Lab.InMemory()
+	}
 	if managers > 0 {
 		c.Hosts = c.Lab.Cluster(managers, workers)
 	}

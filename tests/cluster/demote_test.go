@@ -10,6 +10,7 @@ import (
 // The list of nodes says at once that a manager is none any more; its vote is
 // needed until the others have taken it.
 func TestSeveralManagersAreDemotedAtOnce(t *testing.T) {
+	t.Parallel()
 	c := New(t, "demoting most managers in one breath leaves a cluster that decides", 3, 0)
 	for range 3 {
 		stays := c.Hosts[2]

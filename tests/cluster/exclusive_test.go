@@ -31,6 +31,7 @@ services:
 `
 
 func TestAnIsolatedNodeEndsWhatIsExclusive(t *testing.T) {
+	t.Parallel()
 	c := New(t, "an isolated node stops an exclusive task before it runs elsewhere, keeps the others, and nothing runs twice when it is back", 1, 2, "busybox:latest")
 	c.Compose(bound)
 	c.Run(c.Hosts[0], "up", "-d", "--wait")
@@ -82,6 +83,7 @@ func TestAnIsolatedNodeEndsWhatIsExclusive(t *testing.T) {
 // TestADeadDaemonEndsWhatIsExclusive: the daemon that should end the task is
 // dead, or stands still; the container's shim does it.
 func TestADeadDaemonEndsWhatIsExclusive(t *testing.T) {
+	t.Parallel()
 	c := New(t, "the shim of an exclusive task ends it when its daemon cannot, before it runs elsewhere", 1, 2, "busybox:latest")
 	c.Compose(bound)
 	c.Run(c.Hosts[0], "up", "-d", "--wait")
@@ -147,6 +149,7 @@ func TestADeadDaemonEndsWhatIsExclusive(t *testing.T) {
 }
 
 func TestAMachineAloneKeepsWhatIsExclusive(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("NOT RUN: machines are not short")
 	}

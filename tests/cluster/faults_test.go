@@ -59,6 +59,7 @@ func (c *C) settled(want stackOf) error {
 }
 
 func TestRandomFaultsKeepTheInvariants(t *testing.T) {
+	t.Parallel()
 	c := New(t, "after each of many random faults, in the middle of changes, the stack is as it should be, and what is exclusive never ran twice", 3, 2, "busybox:latest")
 	seed := seedOf(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))

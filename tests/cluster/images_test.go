@@ -41,6 +41,7 @@ func (c *C) Lack(repository string, hosts ...*netlab.Host) (lack []*netlab.Host)
 
 // TestAnImageOfOneNodeRunsOnAll: no registry answers here.
 func TestAnImageOfOneNodeRunsOnAll(t *testing.T) {
+	t.Parallel()
 	c := New(t, "an image that was loaded on one node runs on all, the same bytes, and stays there when that node dies", 1, 2)
 	c.Compose(plain)
 	worker := c.Hosts[2]

@@ -70,6 +70,7 @@ func (c *C) completed(h *netlab.Host, limit time.Duration, service string, n int
 }
 
 func TestDependenciesAndJobsAcrossNodes(t *testing.T) {
+	t.Parallel()
 	c := New(t, "depends_on, jobs and global services work across nodes, and follow nodes that come and go", 1, 2, "busybox:latest")
 	c.Compose(chain)
 	worker := c.Hosts[2]

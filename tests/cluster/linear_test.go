@@ -152,6 +152,7 @@ func request(ctx context.Context, c *http.Client, method, path string, in, out a
 }
 
 func TestHistoriesUnderFaultsAreLinearizable(t *testing.T) {
+	t.Parallel()
 	c := New(t, "whatever machines and links do, the cluster answers like one machine that does one thing after the other", 5, 0)
 	var nodes []string
 	for _, h := range c.Hosts {

@@ -69,6 +69,7 @@ func (c *C) inspectNode(h *netlab.Host, ref string) (n swarm.Node) {
 }
 
 func TestMachinesJoinAndLeave(t *testing.T) {
+	t.Parallel()
 	c := New(t, "machines join with a token, change their roles and leave, and what is refused says why", 3, 1)
 	a, b, m3, w := c.Hosts[0], c.Hosts[1], c.Hosts[2], c.Hosts[3]
 	out := c.outsider()

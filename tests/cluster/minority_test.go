@@ -47,6 +47,7 @@ const cutOff = 8 * time.Second
 // Whoever waits for tasks to go hears of the death of their node, although
 // nothing else about the tasks changes.
 func TestUpEndsWhenWhatItWaitsForIsLost(t *testing.T) {
+	t.Parallel()
 	c := New(t, "up that takes tasks away ends when the node of the last ones is lost", 3, 1, "busybox:latest")
 	c.Compose(fmt.Sprintf(crew, 8))
 	c.Run(c.Hosts[0], "up", "-d")
@@ -61,6 +62,7 @@ func TestUpEndsWhenWhatItWaitsForIsLost(t *testing.T) {
 // Nobody on the smaller side of a partition waits without an end, and everybody
 // is told what is wrong.
 func TestTheSmallerSideOfAPartitionSaysSo(t *testing.T) {
+	t.Parallel()
 	c := New(t, "on the smaller side of a partition every command ends in time and says why", 3, 2, "busybox:latest")
 	c.Compose(fmt.Sprintf(crew, 5))
 	c.Run(c.Hosts[0], "up", "-d")
@@ -108,6 +110,7 @@ func (c *C) outvoted(words string, hosts ...*netlab.Host) {
 // Cut off from the leader while it waits, up ends and says why; what it asked
 // for goes on.
 func TestUpThatIsCutOffSaysSo(t *testing.T) {
+	t.Parallel()
 	c := New(t, "up through a node that is cut off from the leader meanwhile ends and says why", 3, 1, "busybox:latest")
 	worker := c.Hosts[3]
 	c.Compose(late)

@@ -13,6 +13,7 @@ import (
 )
 
 func TestDrainsJobsAndVolumesOutliveNodes(t *testing.T) {
+	t.Parallel()
 	c := New(t, "a drain outlives its leader, a job its node; a task finds the volume that comes later", 3, 0, "busybox:latest", "nginx:latest")
 	h1, h2, h3 := c.Hosts[0], c.Hosts[1], c.Hosts[2]
 	c.Step("the leader dies in a drain", func() { c.leaderDiesInADrain() })

@@ -26,6 +26,7 @@ networks:
 `
 
 func TestNetworksAreLookedInto(t *testing.T) {
+	t.Parallel()
 	netlab.NeedsDocker(t)
 	c := New(t, "every node shows who is in a network, where its ports are, and what is missing", 3, 0, "busybox:latest")
 	c.Compose(inside)

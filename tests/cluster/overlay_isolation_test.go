@@ -62,6 +62,7 @@ func (c *C) unreached(h *netlab.Host, service, port string, addrs ...string) {
 }
 
 func TestNetworksAreApart(t *testing.T) {
+	t.Parallel()
 	c := New(t, "a network is reached from nowhere else: not from other networks, not by strangers' tunnels, whatever happens to the hosts' firewalls", 1, 2, "python:3")
 	client := c.Lab.Client()
 	first, second := c.Dir, t.TempDir()
@@ -207,6 +208,7 @@ func (c *C) forge(stranger *netlab.Host) {
 }
 
 func TestPlainContainersEnterNetworks(t *testing.T) {
+	t.Parallel()
 	netlab.NeedsDocker(t)
 	c := New(t, "plain containers of docker's client enter networks of the cluster that are attachable, and talk by name on different nodes", 1, 2, "python:3")
 	a, b := c.Hosts[1], c.Hosts[2]

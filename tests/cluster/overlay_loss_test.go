@@ -109,6 +109,7 @@ func (c *C) down(by, lost *netlab.Host, network string) time.Time {
 }
 
 func TestVanishedBackendsAreTold(t *testing.T) {
+	t.Parallel()
 	c := New(t, "whoever waits for a task of a node that is lost gets an error when the cluster knows, through whatever address", 3, 2, "busybox:latest")
 	lost := c.Hosts[4]
 	c.Compose(fmt.Sprintf(repeater, lost.Name))
@@ -205,6 +206,7 @@ services:
 `
 
 func TestLongRequestsFinishWhenANodeIsDrained(t *testing.T) {
+	t.Parallel()
 	c := New(t, "what a task has begun before its node is drained it ends; new requests go elsewhere", 3, 1, "python:3", "busybox:latest")
 	c.Compose(fmt.Sprintf(slow, python(patient)))
 	c.Run(c.Hosts[0], "up", "-d", "--wait")
@@ -313,6 +315,7 @@ networks:
 `
 
 func TestAddressesAreUsedAgain(t *testing.T) {
+	t.Parallel()
 	c := New(t, "addresses that change hands again and again lead at once to who has them now", 1, 2, "busybox:latest")
 	if err := c.Hosts[0].Exec("curl", "-sS", "--fail-with-body", "--unix-socket", c.Hosts[0].RunDir+"/dhow.sock", "-X", "POST", "-H", "Content-Type: application/json", "-d",
 		`{"Name":"tight","Attachable":true,"IPAM":{"Config":[{"Subnet":"10.30.0.0/28"}]}}`, "http://dhow/networks/create").Err(); err != nil {
@@ -373,6 +376,7 @@ func TestAddressesAreUsedAgain(t *testing.T) {
 }
 
 func TestANodeIsLostAndReturns(t *testing.T) {
+	t.Parallel()
 	c := New(t, "a lost node's containers are out of names, entries and rules everywhere, and back when it returns; managers may be away meanwhile", 3, 2, "busybox:latest")
 	s := &soak{C: c, client: c.Lab.Client(), rnd: rand.New(rand.NewPCG(1, 7)), stacks: soakStacks(), plain: map[string]*netlab.Host{}}
 	c.Run(c.Hosts[0], "network", "create", "--ipv6", "--attachable", "shared")

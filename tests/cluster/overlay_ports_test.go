@@ -116,6 +116,7 @@ func (c *C) chosen(service, port string) string {
 }
 
 func TestPublishedPorts(t *testing.T) {
+	t.Parallel()
 	c := New(t, "every kind of published port is open where it is to be, on every node, and nowhere else", 1, 2, "python:3")
 	a, b, w := c.Hosts[0], c.Hosts[1], c.Hosts[2]
 	client := c.Lab.Client()

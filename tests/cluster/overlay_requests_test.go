@@ -50,6 +50,7 @@ func (c *C) containers(stackName, service string) map[string]string {
 }
 
 func TestRequestsAreNotLost(t *testing.T) {
+	t.Parallel()
 	c := New(t, "no request through a service's name or published port is lost while tasks, daemons and leaders come and go", 3, 2, "nginx:latest", "busybox:latest")
 	c.Compose(fmt.Sprintf(busy, "1"))
 	worker := c.Hosts[4]

@@ -114,6 +114,7 @@ func (c *C) talksInFamilies() {
 }
 
 func TestNetworksOfBothFamilies(t *testing.T) {
+	t.Parallel()
 	c := New(t, "networks have IPv4, IPv6 or both on all nodes; who asks a published port over IPv6 is seen with the own address", 1, 2, "python:3")
 	six := map[string]string{}
 	for _, h := range c.Hosts {
@@ -159,6 +160,7 @@ func TestNetworksOfBothFamilies(t *testing.T) {
 }
 
 func TestMachinesWithoutIPv4(t *testing.T) {
+	t.Parallel()
 	c := New(t, "machines without IPv4 carry networks of both families, and clients are seen with their own addresses", 0, 0)
 	for range 3 {
 		h := c.Lab.Host()

@@ -88,6 +88,7 @@ func soakStacks() []*soakStack {
 }
 
 func TestKernelsStayWhatTheStateSays(t *testing.T) {
+	t.Parallel()
 	c := New(t, "after random changes, faults and damage, kernels and names on all machines are what the replicated state says, and containers reach each other", 3, 2, "busybox:latest")
 	seed := seedOf(t)
 	s := &soak{C: c, client: c.Lab.Client(), rnd: rand.New(rand.NewPCG(seed, 7)), stacks: soakStacks(), plain: map[string]*netlab.Host{}}

@@ -49,6 +49,7 @@ for i in range(int(sys.argv[1])):
 `
 
 func TestServicesTalkAcrossNodes(t *testing.T) {
+	t.Parallel()
 	c := New(t, "on five hosts, every container reaches every service of its networks by name, wherever it runs", 3, 2,
 		"nginx:latest", "redis:7", "postgres:15", "python:3")
 	c.Compose(app)
@@ -96,6 +97,7 @@ services:
 `
 
 func TestClientsAddressesAreSeen(t *testing.T) {
+	t.Parallel()
 	c := New(t, "a published port is reached on every node, and the task sees the client's own address", 3, 2, "python:3")
 	c.Compose(fmt.Sprintf(mesh, python(mirror)))
 	client := c.Lab.Client()

@@ -105,6 +105,7 @@ func (c *C) mtu(service, want string) {
 }
 
 func TestTrafficHasALinkOfItsOwn(t *testing.T) {
+	t.Parallel()
 	c := New(t, "containers' traffic takes the link, UDP port, identifiers and address pools that the cluster was given, and follows the link's address and MTU", 0, 0)
 	for range 3 {
 		h := c.Lab.Host()
@@ -188,6 +189,7 @@ func strict(h *netlab.Host) {
 }
 
 func TestHostsMoveAndJoin(t *testing.T) {
+	t.Parallel()
 	c := New(t, "hosts that check sources strictly serve published ports, a host that moves is reached again, and one with a smaller MTU is joined by all", 0, 0)
 	client := c.Lab.Client()
 	for range 3 {

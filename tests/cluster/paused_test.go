@@ -16,6 +16,7 @@ import (
 )
 
 func TestLeadershipMovesWithoutALostWrite(t *testing.T) {
+	t.Parallel()
 	c := New(t, "the lead moves when its manager is demoted, ends or hangs, and no write is lost", 3, 1)
 	w := c.Hosts[3]
 	c.Step("the leader is demoted", func() {
@@ -79,6 +80,7 @@ func TestLeadershipMovesWithoutALostWrite(t *testing.T) {
 }
 
 func TestMachinesComeBackWithOtherAddresses(t *testing.T) {
+	t.Parallel()
 	c := New(t, "a machine that comes back with another address is found again: workers, and all managers one after the other", 3, 1)
 	w := c.Hosts[3]
 	for _, h := range []*netlab.Host{w, c.Leader(w), c.Others(w, c.Leader(w))[0], c.Others(w, c.Leader(w))[1]} {
@@ -137,6 +139,7 @@ func (c *C) SameManagers() {
 }
 
 func TestAJoinThatIsCutOffIsDoneAgain(t *testing.T) {
+	t.Parallel()
 	c := New(t, "a join survives the death of the leader and of the machine that joins, and leaves nothing half-done", 3, 0)
 	a := c.Hosts[0]
 	late := c.Lab.Host()
@@ -173,6 +176,7 @@ func TestAJoinThatIsCutOffIsDoneAgain(t *testing.T) {
 }
 
 func TestAFullDiskOnOneManager(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	c := New(t, "a manager whose disk is full does not stop the others, and goes on when there is room", 3, 0)
 	small := filepath.Join(dir, "small")

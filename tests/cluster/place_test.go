@@ -58,6 +58,7 @@ func (c *C) only(service string, n int, host string) {
 }
 
 func TestTasksGoWhereTheyBelong(t *testing.T) {
+	t.Parallel()
 	c := New(t, "constraints, spreads, limits, affinity and files decide where tasks go, and a refusal is told by up and ps", 1, 3, "busybox:latest")
 	h1, h2, h3, h4 := c.Hosts[0], c.Hosts[1], c.Hosts[2], c.Hosts[3]
 	for _, h := range c.Hosts {
@@ -163,6 +164,7 @@ volumes:
 `
 
 func TestDataStaysOnItsNode(t *testing.T) {
+	t.Parallel()
 	c := New(t, "a task with a named volume stays where its data is, waits for that node, and goes when the data is removed", 1, 2, "redis:7")
 	h1 := c.Hosts[0]
 	c.Run(c.Hosts[1], "node", "update", "--availability", "drain", h1.Name) // it leads, and goes on leading

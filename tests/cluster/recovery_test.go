@@ -48,6 +48,7 @@ func (c *C) reads(h *netlab.Host, word string) {
 }
 
 func TestLostQuorumIsRecoveredByOneCommand(t *testing.T) {
+	t.Parallel()
 	c := New(t, "when most managers are lost, reads go on, writes say what to do, one command recovers, and nothing is lost", 3, 1, "busybox:latest")
 	a, b, m3, w := c.Hosts[0], c.Hosts[1], c.Hosts[2], c.Hosts[3]
 	c.keep()
@@ -87,6 +88,7 @@ func TestLostQuorumIsRecoveredByOneCommand(t *testing.T) {
 }
 
 func TestSnapshotsRestore(t *testing.T) {
+	t.Parallel()
 	c := New(t, "a snapshot brings back what the cluster knew, on the same cluster and on a new one after the loss of all", 3, 0, "busybox:latest")
 	a, b := c.Hosts[0], c.Hosts[1]
 	file := filepath.Join(c.Dir, "state.snap")

@@ -34,7 +34,7 @@ func served(t testing.TB, h *netlab.Host) *x509.Certificate {
 }
 
 func TestCertificatesAreRenewed(t *testing.T) {
-	t.Parallel() // it waits for most of its time
+	t.Parallel()
 	c := New(t, "certificates are renewed before they end, and nobody is cut off; a machine that was off for too long says so", 0, 0)
 	for range 5 {
 		c.Hosts = append(c.Hosts, c.Lab.Host())

@@ -76,6 +76,7 @@ func (r *ruling) oneByOne(least time.Duration) {
 }
 
 func TestUpdateRulesHoldAcrossNodes(t *testing.T) {
+	t.Parallel()
 	c := New(t, "failure ratio, action, order, delay, monitor and the rules of the way back hold in a cluster", 3, 0, "busybox:latest")
 	h1, h2, h3 := c.Hosts[0], c.Hosts[1], c.Hosts[2]
 	r := &ruling{C: c}

@@ -30,6 +30,7 @@ secrets:
 `
 
 func TestSecretsAreOnlyWhereTheyAreUsed(t *testing.T) {
+	t.Parallel()
 	c := New(t, "a secret is in clear only on the node that runs its user, and on no disk; every leader can hand it out", 3, 0, "busybox:latest")
 	const first, second = "needle-in-a-cluster-4717", "needle-in-a-cluster-4718"
 	write := func(text string) {

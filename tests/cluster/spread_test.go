@@ -20,6 +20,7 @@ services:
 `
 
 func TestALostNodeIsReplaced(t *testing.T) {
+	t.Parallel()
 	c := New(t, "a stack spreads over the nodes, survives the loss of one, and nothing runs twice when it returns", 3, 1, "busybox:latest")
 	c.Compose(plain)
 	worker := c.Hosts[3]

@@ -70,6 +70,7 @@ func (c *C) begin(h *netlab.Host) *exec.Cmd {
 }
 
 func TestUpdatesAndDrainsLoseNothing(t *testing.T) {
+	t.Parallel()
 	c := New(t, "updates, rollbacks and drains lose no request, also while the leader dies", 3, 1, "nginx:latest")
 	c.web(serve, "1", "failure_action: rollback")
 	worker := c.Hosts[3]

@@ -36,26 +36,31 @@ func shop(t *testing.T, sentence string) *verbs {
 }
 
 func TestVerbsActOnOtherNodes(t *testing.T) {
+	t.Parallel()
 	v := shop(t, "start, stop, restart, pause and run work from any node")
 	v.acts(v.Hosts[3], v.Hosts[2])
 }
 
 func TestVerbsWithASilentNode(t *testing.T) {
+	t.Parallel()
 	v := shop(t, "a node that hangs is left out by name and holds nothing up")
 	v.silent(v.Hosts[1], v.Hosts[3])
 }
 
 func TestVerbsWithANodeCutOff(t *testing.T) {
+	t.Parallel()
 	v := shop(t, "a node that nobody reaches is left out by name and holds nothing up")
 	v.cut(v.Hosts[1], v.Hosts[3])
 }
 
 func TestVerbsWithADeadNode(t *testing.T) {
+	t.Parallel()
 	v := shop(t, "a node that is gone is left out by name and holds nothing up; what follows goes on and picks up what replaces")
 	v.dead(v.Hosts[1], v.Hosts[3])
 }
 
 func TestVerbsWithADeadLeader(t *testing.T) {
+	t.Parallel()
 	v := shop(t, "right after the leader's death every verb works on the nodes that are left")
 	v.leaderless()
 }

@@ -20,6 +20,7 @@ import (
 // forgives what a program written in another language does not.
 
 func TestWaitAnswersAtOnceAndMissesNothing(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	for i := range 10 {
 		id := d.create(fmt.Sprint("fast", i), fmt.Sprintf(`"Cmd":["sh","-c","exit %d"]`, i))
@@ -48,6 +49,7 @@ func TestWaitAnswersAtOnceAndMissesNothing(t *testing.T) {
 }
 
 func TestAttachIsLiveBeforeItAnswers(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	for i := range 10 {
 		id := d.create(fmt.Sprint("c", i), `"Cmd":["echo","first words"],"AttachStdout":true`)
@@ -61,6 +63,7 @@ func TestAttachIsLiveBeforeItAnswers(t *testing.T) {
 }
 
 func TestHalfCloseGoesBothWays(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	id := d.create("cat", `"Cmd":["sh","-c","cat; echo the end >&2"],"OpenStdin":true,"StdinOnce":true`)
 	conn, stream := d.upgrade("/containers/"+id+"/attach?stream=1&stdin=1&stdout=1&stderr=1", "")
@@ -90,6 +93,7 @@ func TestHalfCloseGoesBothWays(t *testing.T) {
 
 // Events are flushed one by one, with Docker's names, and health only when it changes.
 func TestEventsComeAtOnce(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	filter := url.QueryEscape(`{"type":["container"],"container":{"app":true}}`)
 	resp := d.ask("GET", "/events?filters="+filter, "") // the head comes without an event
@@ -174,6 +178,7 @@ func TestEventsComeAtOnce(t *testing.T) {
 }
 
 func TestFiltersInBothForms(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	id := d.create("one", `"Cmd":["true"],"Labels":{"a":"b"}`)
 	for _, f := range []string{`{"label":["a=b"]}`, `{"label":{"a=b":true}}`, `{"name":["one"],"status":["created"]}`, `{"id":{"` + id[:12] + `":true}}`} {
@@ -195,6 +200,7 @@ func TestFiltersInBothForms(t *testing.T) {
 }
 
 func TestStatusesOfRepeats(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.create("one", `"Cmd":["sleep","1000"]`)
 	d.call("POST", "/containers/create?name=one", `{"Image":"busybox"}`, 409, nil)
@@ -222,6 +228,7 @@ func TestStatusesOfRepeats(t *testing.T) {
 
 // Where Docker answers with an empty list or map, null breaks clients.
 func TestNullsOnlyWhereDockerHasThem(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Run("run -d --name app -v v:/v busybox sleep 1000")
 	for path, never := range map[string][]string{
@@ -257,6 +264,7 @@ func TestNullsOnlyWhereDockerHasThem(t *testing.T) {
 
 // Short names are Docker Hub's, and shown short.
 func TestShortImageNames(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	for _, name := range []string{"busybox", "busybox:latest", "library/busybox", "docker.io/busybox", "docker.io/library/busybox:latest", "index.docker.io/library/busybox"} {
 		var img struct{ RepoTags []string }
@@ -274,6 +282,7 @@ func TestShortImageNames(t *testing.T) {
 }
 
 func TestStatsHaveTheReadingBefore(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Args([]string{"run", "-d", "--name", "busy", "busybox", "sh", "-c", "while :; do :; done"})
 	type cpu struct {
@@ -308,6 +317,7 @@ func TestStatsHaveTheReadingBefore(t *testing.T) {
 }
 
 func TestVersionsWithAndWithoutPrefix(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	id := d.create("one", `"Cmd":["true"]`)
 	for minor := 24; minor <= 51; minor++ {
@@ -339,6 +349,7 @@ func TestVersionsWithAndWithoutPrefix(t *testing.T) {
 
 // Whatever a create request asks for is honoured or refused by name.
 func TestNothingOfACreateIsIgnored(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	for fields, want := range map[string]string{
 		`"Nonsense":1`:                                                                                "Nonsense",
@@ -386,6 +397,7 @@ func TestNothingOfACreateIsIgnored(t *testing.T) {
 
 // What docker compose and the SDKs send: every field, most of them empty.
 func TestRequestsOfCompose(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	labels := `{"com.docker.compose.project":"p","com.docker.compose.service":"web","com.docker.compose.container-number":"1","com.docker.compose.oneoff":"False"}`
 	d.call("POST", "/v1.47/networks/create", `{"Name":"p_default","CheckDuplicate":true,"Driver":"bridge","Scope":"","EnableIPv4":null,"EnableIPv6":false,

@@ -15,6 +15,7 @@ import (
 )
 
 func TestRestartPolicies(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	follow := d.follow("events", "--format", "{{json .}}", "--filter", "type=container", "--filter", "event=die")
 	d.Args([]string{"run", "-d", "--name", "tries", "--restart", "on-failure:2", "busybox", "sh", "-c", "exit 3"})
@@ -38,6 +39,7 @@ func TestRestartPolicies(t *testing.T) {
 }
 
 func TestPsFiltersAndFormats(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Run("network create psnet")
 	d.Run("volume create psvol")
@@ -74,6 +76,7 @@ func TestPsFiltersAndFormats(t *testing.T) {
 }
 
 func TestLogsSinceUntilTailFollow(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Args([]string{"run", "-d", "--name", "app", "busybox", "sh", "-c", "for i in 1 2 3 4 5; do echo line $i; sleep 0.05; done; mkfifo /f; exec 3<>/f; while read x <&3; do echo $x; test $x = end && exit; done"})
 	d.waitLog("app", "line 5")
@@ -126,6 +129,7 @@ func TestLogsSinceUntilTailFollow(t *testing.T) {
 }
 
 func TestExecIsResized(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Run("run -d --name app busybox sleep 1000")
 	var made struct{ ID string }
@@ -159,6 +163,7 @@ func TestExecIsResized(t *testing.T) {
 }
 
 func TestImagesInAndOut(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Run("tag busybox one:1")
 	d.Run("tag busybox two:2")
@@ -195,6 +200,7 @@ func TestImagesInAndOut(t *testing.T) {
 }
 
 func TestUpdateIsHonouredOrRefused(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	id := strings.TrimSpace(d.Run("run -d --name app --memory 64m --memory-swap 64m busybox sleep 1000"))
 	d.Run("update --memory 96m --memory-swap 96m --cpus 0.5 --pids-limit 50 --restart unless-stopped app", "app")
@@ -223,6 +229,7 @@ func TestUpdateIsHonouredOrRefused(t *testing.T) {
 
 // A running container is known by its new name at once.
 func TestRename(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Run("network create rnet")
 	d.Run("run -d --name before --network rnet busybox sleep 1000")
@@ -239,6 +246,7 @@ func TestRename(t *testing.T) {
 }
 
 func TestSignalsPauseAndTop(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Args([]string{"run", "-d", "--name", "app", "busybox", "sh", "-c", "trap 'echo usr1' USR1; trap 'echo bye; exit 3' TERM; echo up; while :; do sleep 0.05; done"})
 	d.waitLog("app", "up")
@@ -273,6 +281,7 @@ func TestSignalsPauseAndTop(t *testing.T) {
 }
 
 func TestCopyThroughStreams(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Run("run -d --name app -v data:/data busybox sleep 1000")
 	d.Args([]string{"exec", "app", "sh", "-c", "mkdir -p /tree/sub; echo in > /tree/sub/f; ln -s sub/f /tree/link; chown 7:8 /tree/sub/f; chmod 4750 /tree/sub/f"})
@@ -313,6 +322,7 @@ func TestCopyThroughStreams(t *testing.T) {
 }
 
 func TestInfoAndVersion(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Run("run -d --name app busybox sleep 1000")
 	d.Run("create --name new busybox true")
@@ -329,6 +339,7 @@ func TestInfoAndVersion(t *testing.T) {
 // TestSwarmOfOne: docker's view of a node before, while and after others may
 // join it. What is made goes through stacks.
 func TestSwarmOfOne(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Args([]string{"node", "ls", "--format", "{{.Status}} {{.Availability}} {{.ManagerStatus}}"}, "Ready Active Leader") // a node alone is a cluster of one
 	d.Fails(1, "swarm join-token worker", "This node is not a swarm manager")
@@ -346,6 +357,7 @@ func TestSwarmOfOne(t *testing.T) {
 }
 
 func TestPruneOfEverything(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Run("network create unused")
 	d.Run("network create used")

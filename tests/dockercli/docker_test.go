@@ -17,6 +17,7 @@ import (
 )
 
 func TestLifeOfAContainer(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Run("version", "API version:", "1.51")
 	d.Run("info", "Storage Driver: overlayfs", "Server Version:")
@@ -57,6 +58,7 @@ func TestLifeOfAContainer(t *testing.T) {
 }
 
 func TestRun(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	for range 10 { // fast exits: nothing of the output or the code is missed
 		if out := d.Run("run --rm busybox echo hello world"); out != "hello world\n" {
@@ -110,6 +112,7 @@ func TestRun(t *testing.T) {
 }
 
 func TestTerminal(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	if _, err := exec.LookPath("script"); err != nil {
 		t.Skip("NOT RUN: no script(1) on this machine: terminals are not tested")
@@ -170,6 +173,7 @@ func (d *Docker) interact(line string, code int, steps [][2]string) {
 }
 
 func TestLogsAndExec(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Args([]string{"run", "-d", "--name", "app", "busybox", "sh", "-c", "echo first; echo second >&2; read x < /tmp/f || mkfifo /tmp/f; read x < /tmp/f; echo later"})
 	d.waitLog("app", "second")
@@ -245,6 +249,7 @@ func (d *Docker) waitLog(name, want string) {
 }
 
 func TestEvents(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	follow := d.follow("events", "--format", "{{json .}}")
 	d.Run("network create enet")
@@ -283,6 +288,7 @@ func TestEvents(t *testing.T) {
 }
 
 func TestOutOfMemoryIsTold(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	follow := d.follow("events", "--format", "{{json .}}", "--filter", "type=container", "--filter", "event=oom", "--filter", "event=die")
 	d.Fails(137, "run --name big --memory 16m --memory-swap 16m busybox tail /dev/zero")
@@ -345,6 +351,7 @@ func (f *follower) until(last string) (seen []event) {
 }
 
 func TestImages(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Run("images", "busybox", "latest", "REPOSITORY")
 	d.Run("inspect busybox", `"RepoTags"`, "busybox:latest")
@@ -370,6 +377,7 @@ func TestImages(t *testing.T) {
 }
 
 func TestVolumesAndNetworks(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Run("volume create --label a=b data", "data")
 	d.Run("volume create data", "data")
@@ -398,6 +406,7 @@ func TestVolumesAndNetworks(t *testing.T) {
 }
 
 func TestNetworkConnect(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Run("network create --subnet 10.8.0.0/24 other")
 	d.Run("run -d --name app busybox sleep 1000")
@@ -430,6 +439,7 @@ func TestNetworkConnect(t *testing.T) {
 }
 
 func TestCopy(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Run("run -d --name app -v kept:/kept busybox sleep 1000")
 	d.Run("exec app touch /own /kept/file")

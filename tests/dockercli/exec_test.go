@@ -23,6 +23,7 @@ func (d *Docker) exitCode(exec string, want int) {
 }
 
 func TestExecCodesAreFinal(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Run("run -d --name app busybox sleep 1000")
 	for i, c := range []struct {
@@ -54,6 +55,7 @@ func TestExecCodesAreFinal(t *testing.T) {
 
 // An exec that goes on while the daemon is replaced keeps its exit code.
 func TestExecSurvivesTheDaemon(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Run("run -d --name app busybox sleep 1000")
 	var ended, running struct{ ID string }
@@ -91,6 +93,7 @@ func TestExecSurvivesTheDaemon(t *testing.T) {
 
 // A client that goes takes its connection along, not the process: the exit code is the process's own.
 func TestExecOutlivesItsClient(t *testing.T) {
+	t.Parallel()
 	d := New(t, "busybox:latest")
 	d.Run("run -d --name app busybox sleep 1000")
 	var made struct{ ID string }

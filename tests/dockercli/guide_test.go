@@ -12,6 +12,7 @@ import (
 
 // Every example of docs/api.md runs, in the order of the page, on its own machine.
 func TestExamplesOfTheGuide(t *testing.T) {
+	t.Parallel()
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("NOT RUN: no curl on this machine: the examples of docs/api.md are not tested")
 	}

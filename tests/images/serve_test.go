@@ -97,7 +97,7 @@ configs:
 
 // TestEveryImageServes runs them all at once and asks each what it was told to be.
 func TestEveryImageServes(t *testing.T) {
-	host := netlab.New(t).Host()
+	host := netlab.New(t).InMemory().Host()
 	host.Load("postgres:15", "mariadb:10", "redis:7", "nginx:latest", "haproxy:2", "memcached:1", "registry:2", "python:3", "alpine:latest")
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte(everyServer), 0o644); err != nil {

@@ -69,8 +69,7 @@ func (l *Lab) newHost(dataDir string) *Host {
 	h := &Host{lab: l, t: l.t, with: l.with, loaded: map[string]bool{}}
 	h.NetNS, h.Addr = l.namespace("h")
 	h.Name, h.port = fmt.Sprintf("h%d", l.hosts), l.ports[len(l.ports)-1]
-	// Sockets have short paths, so the directories do not come from TempDir.
-	dir, err := os.MkdirTemp("", "dhl")
+	dir, err := l.makeHostDir()
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -84,7 +83,7 @@ func (l *Lab) newHost(dataDir string) *Host {
 			if l.t.Failed() {
 				l.t.Logf("daemon log of %s:\n%s", h.NetNS, tail(h.LogFile, 16<<10))
 			}
-			if err := os.RemoveAll(dir); err != nil {
+			if err := removeHostDir(dir); err != nil {
 				l.t.Errorf("remove %s: %v", dir, err)
 			}
 		}()

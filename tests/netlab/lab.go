@@ -24,6 +24,8 @@ type Lab struct {
 	with   string       // directory of the programs that new hosts run; "": those of the tree
 	ports  []string     // of the switch, one for each machine
 	cut    map[cut]bool // ways that are cut
+
+	inMemory bool // new hosts keep their files on a tmpfs
 }
 
 var labs atomic.Int32

@@ -19,6 +19,7 @@ volumes:
 `
 
 func TestDownWithVolumesLeavesNoAnonymousOne(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "down -v removes all anonymous volumes of a stack, whatever it was doing, and no other volume", "busybox:latest")
 	s.Run("volume", "create", "outside")
 	s.Compose(anonymousStack)

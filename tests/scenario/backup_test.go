@@ -47,6 +47,7 @@ func (s *S) content(volume string) string {
 }
 
 func TestBackupOfALiveDatabase(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "a backup of a running PostgreSQL restores to its rows, in place and as a new volume", "postgres:15")
 	const file = `
 name: bank
@@ -133,6 +134,7 @@ volumes: {%s}
 }
 
 func TestBackupsKeepEverythingAndDamageIsNamed(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "a restored volume is the same to the last attribute; a damaged backup or archive changes nothing", "busybox:latest")
 	repo := filepath.Join(t.TempDir(), "repo")
 	s.Run("volume", "create", "odd")

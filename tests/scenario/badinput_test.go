@@ -6,6 +6,7 @@ import (
 )
 
 func TestBadInputChangesNothing(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "bad input gets an error with file and line, and changes nothing", "busybox:latest")
 	const good = "name: good\nservices:\n  a: {image: busybox, command: [sleep, '1000'], stop_signal: SIGKILL}\n"
 	s.Compose(good)

@@ -18,6 +18,7 @@ services:
 `
 
 func TestUpConverges(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "up does what its flags and the file ask for, and leaves everything else as it runs", "busybox:latest")
 	s.Compose(convergeFile)
 	s.Run("up", "-d", "--wait")
@@ -98,6 +99,7 @@ func (s *S) startTimes() map[string]string {
 }
 
 func TestUpWaitTellsWhatFailed(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "up --wait ends with a service that fails: its name, its last lines, and an exit code that is not 0", "busybox:latest")
 	for _, tc := range []struct {
 		name, service string

@@ -31,6 +31,7 @@ func (s *S) damage(pattern string, change func([]byte) []byte) {
 }
 
 func TestDamagedFilesCostNoMoreThanThemselves(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "a daemon starts with damaged logs and records, says what it lost, and everything else goes on", "busybox:latest")
 	s.Compose(`
 name: harm
@@ -89,6 +90,7 @@ volumes: {data: {}}
 }
 
 func TestDamagedStateIsTold(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "a replicated state that cannot be read stops the daemon with a word on what to do; containers run on", "busybox:latest")
 	s.Compose("name: state\nservices:\n  a: {image: busybox, command: [sleep, '1000'], stop_signal: SIGKILL, volumes: ['data:/d']}\nvolumes: {data: {}}\n")
 	s.Run("up", "-d", "--wait")

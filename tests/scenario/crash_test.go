@@ -55,6 +55,7 @@ func (s *S) reboot(containers ...int) {
 }
 
 func TestRestartPoliciesOutliveEverything(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "restart policies hold when a shim is killed, when containers end without a daemon, and over a reboot", "busybox:latest")
 	s.Compose(`
 name: hard
@@ -155,6 +156,7 @@ volumes: {data: {}}
 }
 
 func TestTwoDaemonsOnOneDirectory(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "a second daemon on the same directories is refused, and the first goes on")
 	for _, dirs := range [][]string{{"--data-dir", s.DataDir, "--run-dir", t.TempDir()}, {"--data-dir", t.TempDir(), "--run-dir", s.RunDir}} {
 		start := time.Now()

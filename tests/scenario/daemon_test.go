@@ -34,6 +34,7 @@ func (s *S) inspect(name string) (in inspect) {
 }
 
 func TestContainersOutliveTheDaemon(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "kill -9 of the daemon stops no container and loses no log line, exit code, restart count or health", "busybox:latest")
 	s.Compose(`
 name: life
@@ -119,6 +120,7 @@ services:
 }
 
 func TestKillAtAnyMomentConverges(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "kill -9 of the daemon at any moment of an up ends in the stack that was asked for, and nothing twice", "busybox:latest")
 	s.Compose(`
 name: churn

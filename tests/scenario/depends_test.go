@@ -55,6 +55,7 @@ services:
 `
 
 func TestDependencies(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "services start after what they depend on is started, healthy or completed, and stop before it", "busybox:latest")
 	s.Compose(dependFile)
 	s.Step("up", func() {
@@ -147,6 +148,7 @@ func (s *S) ends(stack string) map[string]time.Time {
 }
 
 func TestDependenciesThatFail(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "a dependency that fails holds its dependents back, and up says which and why; one that is not required does not", "busybox:latest")
 	file := func(condition, extra, dep string) {
 		s.Compose("name: deps\nservices:\n" +

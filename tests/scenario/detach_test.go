@@ -12,6 +12,7 @@ import (
 )
 
 func TestDetachedDaemonWithRelativePaths(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "a daemon in the background uses the directories that were meant where it was started")
 	s.Stop()
 	lock := filepath.Join(s.Dir, "d", "daemon.lock")

@@ -11,6 +11,7 @@ import (
 
 // TestExamples runs the stacks of examples/ as they are, beside each other on one host.
 func TestExamples(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "the example stacks come up with one command, serve, keep their data over down and up, and leave nothing after down -v",
 		"nginx:latest", "redis:7", "postgres:15", "python:3", "busybox:latest")
 	examples := []example{

@@ -79,6 +79,7 @@ func firstStatus(t *testing.T, s *S) (text string) {
 }
 
 func TestSecretsAndConfigs(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "secrets and configs come from files, the environment and the stack file, with owner and mode, in memory, and an edit replaces their users only", "busybox:latest")
 	env := []string{"TOKEN=" + envSecret, "MOTTO=full sail"}
 	run := func(args ...string) netlab.Result {

@@ -49,6 +49,7 @@ func (s *S) revisions() (out []revision) {
 }
 
 func TestHistoryAndRollback(t *testing.T) {
+	t.Parallel()
 	netlab.NeedsDocker(t)
 	s := Scenario(t, "a rollback brings back what ran: the same image bytes, secret and config, and the history tells of it", "busybox:latest", "alpine:latest")
 	docker := func(args ...string) string {

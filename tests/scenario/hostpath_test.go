@@ -8,6 +8,7 @@ import (
 )
 
 func TestWhatTheHostLacksIsRefusedBeforeAnythingChanges(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "a host path, device or file that does not exist is an error with its place, and nothing has changed", "busybox:latest")
 	const good = "name: lack\nservices:\n  a: {image: busybox, command: [sleep, '1000'], stop_signal: SIGKILL}\n"
 	s.Compose(good)

@@ -14,6 +14,7 @@ import (
 )
 
 func TestInterruptedBackupsResumeTheirContainers(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "whatever interrupts a backup or restore, the containers go on and no part of a backup or volume is left", "busybox:latest")
 	s.Compose(`
 name: cut
@@ -198,6 +199,7 @@ volumes: {data: {}}
 }
 
 func TestFullDiskDuringRestore(t *testing.T) {
+	t.Parallel()
 	s := &S{T: t, Dir: t.TempDir()}
 	t.Log("a restore that does not fit changes nothing and leaves nothing; with room it works")
 	if testing.Short() {

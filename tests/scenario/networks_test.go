@@ -136,6 +136,7 @@ func (s *S) answers(service, name, addr string) {
 }
 
 func TestNetworks(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "containers find and reach those of their own networks, by every name they have, and no others", "busybox:latest", "python:3")
 	s.Compose(strings.ReplaceAll(netsFile, "HOST", s.Addr))
 	s.Run("up", "-d", "--wait")
@@ -254,6 +255,7 @@ func TestNetworks(t *testing.T) {
 }
 
 func TestNetworksOfSeveralStacks(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "two stacks do not see each other unless they share an external network", "busybox:latest")
 	stack := func(name, networks string) {
 		s.Compose(strings.ReplaceAll(`

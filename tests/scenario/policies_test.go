@@ -37,6 +37,7 @@ services:
 `
 
 func TestRestartPolicies(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "containers are restarted as their policy says: after an exit, after the daemon's restart, when unhealthy if asked, and never after a stop by a person", "busybox:latest")
 	s.Compose(policiesFile)
 	s.TryIn("up", "-d") // an error where it sees the crash of one that is not restarted
@@ -116,6 +117,7 @@ func TestRestartPolicies(t *testing.T) {
 }
 
 func TestStopping(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "a container gets its stop signal and its time, then the kill", "busybox:latest")
 	s.Compose(`
 name: halt

@@ -69,6 +69,7 @@ networks: {a: {}, b: {}}
 `
 
 func TestPublishedPorts(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "published ports open on the addresses that the file says and on no other, for the host, its neighbours and containers", "busybox:latest", "python:3")
 	s.Compose(strings.ReplaceAll(portsFile, "${HOST}", s.Addr))
 	s.Run("up", "-d", "--wait")
@@ -201,6 +202,7 @@ services:
 `
 
 func TestPortInUse(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "a published port that is in use is an error that names its holder, and opens no other port of the container", "busybox:latest")
 	s.Compose(fmt.Sprintf(lonePort, "first", `"8080:80"`))
 	s.Run("up", "-d", "--wait")

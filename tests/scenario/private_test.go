@@ -37,6 +37,7 @@ func (s *S) reachable(name string) (all, open []string) {
 }
 
 func TestFilesOfContainersAreOutOfReachOfHostUsers(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "no user of the host reaches a file of a container or volume, so a setuid program made there gives nobody root", "busybox:latest")
 	// The lab's own directory, which is closed, must not do the daemon's work.
 	if err := os.Chmod(filepath.Dir(s.RunDir), 0o711); err != nil {

@@ -247,6 +247,7 @@ func (s *S) inspectID(name string) string {
 }
 
 func TestFullDiskDuringPull(t *testing.T) {
+	t.Parallel()
 	s := &S{T: t, Dir: t.TempDir()}
 	t.Log("a disk that fills up during download or unpack is an error that says so, leaves no half image, and pulls work again with room")
 	if testing.Short() {

@@ -24,6 +24,7 @@ secrets: {key: {file: ./key.txt}}
 `
 
 func TestUpServesAPageAndDownLeavesNothing(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "a stack file becomes running services with a served page, and down leaves nothing behind", "nginx:latest", "redis:7")
 	s.Compose(twoServices)
 	s.Write("page.html", "hello from dhow\n")
@@ -67,6 +68,7 @@ func TestUpServesAPageAndDownLeavesNothing(t *testing.T) {
 }
 
 func TestUpTouchesOnlyWhatChanged(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "up twice changes nothing; an edit recreates the service that it is about and no other", "nginx:latest", "redis:7")
 	s.Compose(twoServices)
 	s.Write("page.html", "one\n")
@@ -122,6 +124,7 @@ func TestUpTouchesOnlyWhatChanged(t *testing.T) {
 }
 
 func TestOneShotsAndFailures(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "--wait counts a completed one-shot as success and ends with the output of a service that fails", "busybox:latest")
 	s.Step("a completed one-shot is success, its dependents run after it", func() {
 		s.Compose(`

@@ -21,6 +21,7 @@ services:
 `
 
 func TestUpdatesStartBeforeTheyStopAndTurnBack(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "an update starts the new container before the old one stops, under the name of its slot in the end, and goes back by itself", "busybox:latest")
 	names := func() string {
 		return strings.Join(slices.Sorted(maps.Keys(s.PS())), " ")

@@ -24,6 +24,7 @@ func (s *S) sh(service, script string) string {
 }
 
 func TestEveryKindOfMount(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "every kind of mount is what the file says, and down -v removes the stack's volumes and no other", "busybox:latest", "nginx:latest")
 	s.Write("conf/a.txt", "from the host\n")
 	s.Run("volume", "create", "--label", "who=me", "outside")
@@ -141,6 +142,7 @@ func contains(list []string, want ...string) bool {
 }
 
 func TestVolumesWithOptions(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "driver_opts are honoured: a directory, memory, a file system with a limit", "busybox:latest")
 	there := t.TempDir()
 	if err := os.WriteFile(filepath.Join(there, "f"), []byte("mine\n"), 0o644); err != nil {

@@ -24,6 +24,7 @@ func (s *S) holds(service string, replicas int, want string, command ...string) 
 }
 
 func TestWatch(t *testing.T) {
+	t.Parallel()
 	s := Scenario(t, "what is saved is in every container of the service, and what the file says happens there", "busybox:latest")
 	s.Write("html/index.html", "one")
 	s.Write("conf/a", "one")

@@ -34,6 +34,7 @@ func TestWithDaemon(t *testing.T) {
 	}
 	for _, script := range scripts { // each with a daemon of its own: they list and prune all there is
 		t.Run(strings.TrimSuffix(filepath.Base(script), ".txtar"), func(t *testing.T) {
+			t.Parallel()
 			host := netlab.New(t).Host()
 			host.Load("busybox:latest")
 			p := params("", bin, "unix://"+filepath.Join(host.RunDir, "dhow.sock"))

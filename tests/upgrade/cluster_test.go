@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/tests/cluster"
 	"github.com/dhow-project/dhow/tests/netlab"
 )
@@ -51,7 +52,7 @@ func TestOldAndNewNodesAreOneCluster(t *testing.T) {
 }
 
 func upgradeCluster(t *testing.T, r Release) {
-	c := mixed{C: &cluster.C{TB: t, Lab: netlab.New(t), Managers: 3, Dir: t.TempDir()}, old: r.Programs()}
+	c := mixed{C: &cluster.C{TB: t, Lab: netlab.New(t).InMemory(), Managers: 3, Dir: t.TempDir()}, old: r.Programs()}
 	c.Lab.With(c.old)
 	c.Hosts = c.Lab.Cluster(3, 1)
 	if err := os.WriteFile(filepath.Join(c.Dir, "key"), []byte("sesame"), 0o600); err != nil {
@@ -88,19 +89,16 @@ func upgradeCluster(t *testing.T, r Release) {
 			c.load.Lost("the upgrade of " + h.Name)
 		})
 	}
-	c.Step("the new cluster uses its own format; an old machine joins it as a worker, not as a manager", func() {
+	c.Step("the new cluster uses its own format; an old machine joins it as a worker, and as a manager only if it knows the format", func() {
 		c.Lab.With(c.old)
 		late := c.Lab.Host()
 		late.Load("busybox:latest")
-		to := leader.Addr + ":2377"
-		netlab.Eventually(t, 5*time.Second, "an old manager is refused", func() error {
-			r := late.Try("swarm", "join", "--token", leader.Token("manager"), to)
-			if r.Code == 0 || !strings.Contains(r.Stderr, "let it be a worker") {
-				return fmt.Errorf("exit code %d: %s", r.Code, r.Stderr)
-			}
-			return nil
-		})
-		late.Join(leader, "worker")
+		role := "manager"
+		if r.Format != fmt.Sprint(state.Format) {
+			c.refusedAsManager(late, leader)
+			role = "worker"
+		}
+		late.Join(leader, role)
 		c.Hosts = append(c.Hosts, late)
 		c.commands(late, leader)
 		c.same(before)
@@ -108,6 +106,17 @@ func upgradeCluster(t *testing.T, r Release) {
 	c.SameState()
 	c.load.Stop()
 	c.Run(c.Hosts[0], "down", "-v")
+}
+
+func (c *mixed) refusedAsManager(old, manager *netlab.Host) {
+	c.Helper()
+	netlab.Eventually(c, 5*time.Second, "an old manager is refused", func() error {
+		r := old.Try("swarm", "join", "--token", manager.Token("manager"), manager.Addr+":2377")
+		if r.Code == 0 || !strings.Contains(r.Stderr, "let it be a worker") {
+			return fmt.Errorf("exit code %d: %s", r.Code, r.Stderr)
+		}
+		return nil
+	})
 }
 
 // up applies the stack with another number of replicas than before.
