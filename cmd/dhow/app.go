@@ -4,10 +4,12 @@ import (
 	"context"
 	"io"
 	"os"
+	"sync"
 
 	"golang.org/x/term"
 
 	"github.com/dhow-project/dhow/api/client"
+	"github.com/dhow-project/dhow/api/follow"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -25,7 +27,9 @@ type app struct {
 	profiles   []string
 	ansi       string // "auto", "never", "always"
 
-	nodes   nodes
+	dialed  sync.Once
+	cluster *follow.Cluster // nil until the first call of client; shared, so that a missing node is reported once
+
 	warned  []string                // of the files, when they were loaded last
 	fetched map[string][]stack.File // published stacks, by name
 }
@@ -65,7 +69,13 @@ func (a *app) address() string {
 }
 
 // client connects to the daemon; nothing is sent yet.
-func (a *app) client() (*client.Client, error) { return client.Dial(a.address()) }
+func (a *app) client() (*client.Client, error) {
+	c, err := client.Dial(a.address())
+	if err == nil {
+		a.dialed.Do(func() { a.cluster = follow.New(c, a.warnMissing) })
+	}
+	return c, err
+}
 
 // daemonClient is client, and an error with a hint when no daemon answers.
 func (a *app) daemonClient(ctx context.Context) (*client.Client, error) {

@@ -7,12 +7,12 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/moby/moby/api/types/container"
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/api/client"
+	"github.com/dhow-project/dhow/api/follow"
 )
 
 // verb describes one of start, stop, restart, pause and unpause.
@@ -20,7 +20,7 @@ type verb struct {
 	action     api.Action
 	use, short string
 	example    string
-	goal       goal
+	goal       api.Goal
 	stops      bool // takes --timeout
 }
 
@@ -35,12 +35,8 @@ func (a *app) controlCmd(v verb) *cobra.Command {
 	c := &cobra.Command{
 		Use: v.use + " [SERVICE...]", Short: v.short, Example: v.example, ValidArgsFunction: a.completeServices,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx := cmd.Context()
-			if limit := f.waitTimeout.value(); limit != nil && *limit > 0 {
-				var cancel context.CancelFunc
-				ctx, cancel = context.WithTimeoutCause(ctx, *limit, fmt.Errorf("not done after %s", *limit))
-				defer cancel()
-			}
+			ctx, cancel := withWaitTimeout(cmd.Context(), f.waitTimeout, "done")
+			defer cancel()
 			return a.control(ctx, v, f, args)
 		},
 	}
@@ -59,8 +55,7 @@ func (a *app) control(ctx context.Context, v verb, f verbFlags, args []string) e
 	if err := c.ControlStack(ctx, name, api.ControlRequest{Action: v.action, Services: args, Grace: f.grace.value()}); err != nil {
 		return err
 	}
-	w := watch{app: a, client: c, stack: name, services: services, goal: v.goal}
-	return w.run(ctx)
+	return a.await(ctx, c, waitFor(v.goal, name, services))
 }
 
 // target is the daemon, the stack and the services (all when none is named) that a command is about.
@@ -76,33 +71,33 @@ func (a *app) target(ctx context.Context, args []string) (c *client.Client, name
 }
 
 // targets is the daemon and the containers of those services; all are with those that do not run.
-func (a *app) targets(ctx context.Context, args []string, all bool) (*client.Client, []container.Summary, error) {
+func (a *app) targets(ctx context.Context, args []string, all bool) (*client.Client, []follow.Container, error) {
 	c, name, services, err := a.target(ctx, args)
 	if err != nil {
 		return nil, nil, err
 	}
-	list, err := a.containers(ctx, c, name, services, all)
+	list, err := a.containers(ctx, name, services, all)
 	return c, list, err
 }
 
 func startCmd(a *app) *cobra.Command {
-	return a.controlCmd(verb{action: api.ActionStart, use: "start", short: "Start stopped services as they are", example: "  dhow start web"})
+	return a.controlCmd(verb{action: api.ActionStart, use: "start", short: "Start stopped services as they are", example: "  dhow start web", goal: api.GoalRunning})
 }
 
 func stopCmd(a *app) *cobra.Command {
-	return a.controlCmd(verb{action: api.ActionStop, use: "stop", short: "Stop services; containers and data stay", example: "  dhow stop web\n  dhow stop            the whole stack, dependents first", goal: isStopped, stops: true})
+	return a.controlCmd(verb{action: api.ActionStop, use: "stop", short: "Stop services; containers and data stay", example: "  dhow stop web\n  dhow stop            the whole stack, dependents first", goal: api.GoalStopped, stops: true})
 }
 
 func restartCmd(a *app) *cobra.Command {
-	return a.controlCmd(verb{action: api.ActionRestart, use: "restart", stops: true, short: "Restart services as they are (up applies changes)", example: "  dhow restart web"})
+	return a.controlCmd(verb{action: api.ActionRestart, use: "restart", stops: true, short: "Restart services as they are (up applies changes)", example: "  dhow restart web", goal: api.GoalRunning})
 }
 
 func pauseCmd(a *app) *cobra.Command {
-	return a.controlCmd(verb{action: api.ActionPause, use: "pause", short: "Freeze the processes of services", example: "  dhow pause worker", goal: isPaused})
+	return a.controlCmd(verb{action: api.ActionPause, use: "pause", short: "Freeze the processes of services", example: "  dhow pause worker", goal: api.GoalPaused})
 }
 
 func unpauseCmd(a *app) *cobra.Command {
-	return a.controlCmd(verb{action: api.ActionUnpause, use: "unpause", short: "Let frozen services go on", example: "  dhow unpause worker", goal: isUnpaused})
+	return a.controlCmd(verb{action: api.ActionUnpause, use: "unpause", short: "Let frozen services go on", example: "  dhow unpause worker", goal: api.GoalUnpaused})
 }
 
 func rmCmd(a *app) *cobra.Command {
@@ -116,7 +111,7 @@ func rmCmd(a *app) *cobra.Command {
 				return err
 			}
 			if stop {
-				if err := a.control(cmd.Context(), verb{action: api.ActionStop, goal: isStopped}, verbFlags{}, args); err != nil {
+				if err := a.control(cmd.Context(), verb{action: api.ActionStop, goal: api.GoalStopped}, verbFlags{}, args); err != nil {
 					return err
 				}
 			}
@@ -131,21 +126,20 @@ func rmCmd(a *app) *cobra.Command {
 
 // removeStopped removes the containers of services that do not run. That one of those named runs is an error.
 func (a *app) removeStopped(ctx context.Context, c *client.Client, name string, services []string, named, volumes bool) error {
-	running, err := a.containers(ctx, c, name, services, false)
+	running, err := a.containers(ctx, name, services, false)
 	if err != nil {
 		return err
 	}
 	up := map[string]bool{}
 	for _, ct := range running {
-		up[ct.Labels[labelService]] = true
+		up[ct.Service()] = true
 	}
 	services = slices.DeleteFunc(slices.Clone(services), func(s string) bool { return up[s] })
 	if len(services) > 0 {
 		if err := c.ControlStack(ctx, name, api.ControlRequest{Action: api.ActionRemove, Services: services, Volumes: volumes}); err != nil {
 			return err
 		}
-		w := watch{app: a, client: c, stack: name, services: services, goal: isRemoved}
-		if err := w.run(ctx); err != nil {
+		if err := a.await(ctx, c, waitFor(api.GoalRemoved, name, services)); err != nil {
 			return err
 		}
 	}
@@ -169,7 +163,7 @@ func killCmd(a *app) *cobra.Command {
 			g.SetLimit(64)
 			for _, ct := range list {
 				g.Go(func() error {
-					if err := c.KillContainer(cmd.Context(), ct.ID, signal); err != nil && !client.IsConflict(err) && !client.IsNotFound(err) && !a.lost(ct.ID, err) {
+					if err := c.KillContainer(cmd.Context(), ct.ID, signal); err != nil && !a.vanished(ct, err) {
 						return err
 					}
 					return nil
@@ -205,8 +199,9 @@ func scaleCmd(a *app) *cobra.Command {
 			if err := c.ScaleStack(cmd.Context(), name, counts); err != nil {
 				return err
 			}
-			w := watch{app: a, client: c, stack: name, services: names, idle: true}
-			return w.run(cmd.Context())
+			w := waitFor(api.GoalRunning, name, names)
+			w.AllowIdle = true // scaling does not start a stopped service
+			return a.await(cmd.Context(), c, w)
 		},
 	}
 }

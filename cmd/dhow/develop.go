@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/spf13/cobra"
@@ -200,7 +201,9 @@ func (s *session) follow(ctx context.Context, c *client.Client, to chan<- []deve
 			say(s.app.err, "%s: waiting for it\n", why)
 		}
 		away = true
-		if !sleep(ctx, lookAgain) {
+		select {
+		case <-time.After(pollInterval):
+		case <-ctx.Done():
 			return
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/api/client"
+	"github.com/dhow-project/dhow/api/follow"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 	"github.com/dhow-project/dhow/stack/compose"
@@ -96,7 +97,7 @@ func (a *app) down(ctx context.Context, f downFlags, services []string) error {
 	if err := c.RemoveStack(ctx, name, opt); err != nil && !client.IsNotFound(err) {
 		return err
 	}
-	if err := a.removed(ctx, c, name, services); err != nil {
+	if err := a.await(ctx, c, waitFor(api.GoalGone, name, services)); err != nil {
 		return err
 	}
 	if len(services) == 0 {
@@ -114,14 +115,12 @@ func (a *app) down(ctx context.Context, f downFlags, services []string) error {
 
 // removeOneOffs removes what `dhow run` left: it uses the stack's networks and volumes.
 func (a *app) removeOneOffs(ctx context.Context, c *client.Client, name string, f downFlags) error {
-	found, missing, err := c.ContainersEverywhere(ctx, client.ListOptions{All: true, Filters: client.Filters{"label": {labelProject + "=" + name, labelOneOff + "=True"}}})
+	found, err := a.cluster.Containers(ctx, follow.Selector{Stack: name, Stopped: true, OneOffs: follow.OnlyOneOffs})
 	if err != nil {
 		return err
 	}
-	a.learn(found, missing)
 	g, gctx := errgroup.WithContext(ctx)
-	for _, one := range found {
-		ct := one.Summary
+	for _, ct := range found {
 		g.Go(func() error {
 			if err := c.StopContainer(gctx, ct.ID, "", f.grace.value()); err != nil && !client.IsNotFound(err) {
 				return err
@@ -130,17 +129,11 @@ func (a *app) removeOneOffs(ctx context.Context, c *client.Client, name string, 
 			if err != nil && !client.IsNotFound(err) {
 				return err
 			}
-			say(a.err, "removed container %v\n", containerName(ct))
+			say(a.err, "removed container %v\n", ct.Name())
 			return nil
 		})
 	}
 	return g.Wait()
-}
-
-// removed shows progress until the stack, or these services of it, are gone.
-func (a *app) removed(ctx context.Context, c *client.Client, name string, services []string) error {
-	w := watch{app: a, client: c, stack: name, services: services, goal: isGone}
-	return w.run(ctx)
 }
 
 // tellLeftNetworks names the networks that stay, as others use them.
@@ -231,7 +224,7 @@ func (a *app) removeLeftVolumes(ctx context.Context, c *client.Client, f downFla
 	}
 	p, err := a.load(ctx)
 	if err != nil {
-		return hinted{fmt.Errorf("which volumes stack %s had is not known without its file: %w", name, err), "dhow volume ls --filter label=" + labelProject + "=" + name}
+		return hinted{fmt.Errorf("which volumes stack %s had is not known without its file: %w", name, err), "dhow volume ls --filter label=" + follow.LabelStack + "=" + name}
 	}
 	if p.Stack.Name != name {
 		return nil

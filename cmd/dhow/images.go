@@ -93,7 +93,7 @@ func (a *app) imageRows(ctx context.Context, args []string, all bool) ([]imageRo
 		}
 		repo, tag := splitTag(ct.Image)
 		rows = append(rows, imageRow{
-			ID: shortID(ct.ImageID), ContainerName: containerName(ct), Repository: repo, Tag: tag,
+			ID: shortID(ct.ImageID), ContainerName: ct.Name(), Repository: repo, Tag: tag,
 			Platform: strings.Trim(img.Os+"/"+img.Architecture, "/"), Size: img.Size,
 		})
 	}

@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/moby/moby/api/types/container"
 	"github.com/spf13/cobra"
 
 	"github.com/dhow-project/dhow/api/client"
+	"github.com/dhow-project/dhow/api/follow"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -59,16 +59,16 @@ func publisherOf(list []publisher, port uint16, protocol string) (publisher, boo
 // reachable is the address of a published port. One of mode host is open on the
 // container's node only: when that is another one, its address takes the place
 // of "all addresses".
-func (a *app) reachable(ctx context.Context, c *client.Client, ct container.Summary, at publisher) (string, error) {
+func (a *app) reachable(ctx context.Context, c *client.Client, ct follow.Container, at publisher) (string, error) {
 	ip, err := netip.ParseAddr(at.URL)
-	if err != nil || !ip.IsUnspecified() || !a.manyNodes() {
+	if err != nil || !ip.IsUnspecified() || !a.cluster.Several() {
 		return at.URL, nil //nolint:nilerr // what is no address is shown as it is
 	}
-	st, err := c.Stack(ctx, ct.Labels[labelProject])
+	st, err := c.Stack(ctx, ct.Stack())
 	if err != nil {
 		return "", err
 	}
-	service := st.Stack.Services[ct.Labels[labelService]]
+	service := st.Stack.Services[ct.Service()]
 	if !slices.ContainsFunc(service.Container.Ports, func(p stack.Port) bool { return p.Mode == "host" && p.ContainerPort == at.TargetPort }) {
 		return at.URL, nil
 	}
@@ -77,7 +77,7 @@ func (a *app) reachable(ctx context.Context, c *client.Client, ct container.Summ
 		return "", err
 	}
 	for _, p := range peers {
-		if a.onNode(ct.ID, p.ID) && !p.Self {
+		if ct.Node.ID == p.ID && !p.Self {
 			if addr, _, err := net.SplitHostPort(p.Addr); err == nil {
 				return addr, nil
 			}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/api/client"
+	"github.com/dhow-project/dhow/api/follow"
 )
 
 // pruneWhat is what `dhow system prune` takes beside containers and networks.
@@ -48,8 +49,7 @@ func (a *app) prune(ctx context.Context, c *client.Client, what pruneWhat) error
 			on = c.At(n.ID)
 		}
 		one := pruneNode(ctx, on, what)
-		if err := errors.Join(one.errs...); gone(err, n) && what.node == "" {
-			a.leaveOut(n.Hostname, whyGone(n.Hostname, err))
+		if err := errors.Join(one.errs...); what.node == "" && a.cluster.PeerLost(n, err) {
 			one.errs = nil
 		} else if err != nil && len(nodes) > 1 {
 			one.errs = []error{fmt.Errorf("node %s: %w", n.Hostname, err)}
@@ -63,7 +63,7 @@ func (a *app) prune(ctx context.Context, c *client.Client, what pruneWhat) error
 
 // pruneNode removes what one node has for itself.
 func pruneNode(ctx context.Context, c *client.Client, what pruneWhat) (out pruned) {
-	ct, err := c.PruneContainers(ctx, client.Filters{"label!": {labelProject}})
+	ct, err := c.PruneContainers(ctx, client.Filters{"label!": {follow.LabelStack}})
 	out.add("container", ct.ContainersDeleted, ct.SpaceReclaimed, err)
 	if client.IsUnavailable(err) {
 		return out

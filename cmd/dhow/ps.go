@@ -17,6 +17,7 @@ import (
 
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/api/client"
+	"github.com/dhow-project/dhow/api/follow"
 	"github.com/dhow-project/dhow/internal/table"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -181,12 +182,12 @@ func (a *app) psRows(ctx context.Context, args []string, all bool) ([]psRow, err
 		return nil, unknown
 	}
 	// A container of `dhow run` may be of a service, or a stack, that is not up.
-	list, err := a.withOneOffs(ctx, c, name, args, true)
+	list, err := a.cluster.Containers(ctx, follow.Selector{Stack: name, Services: args, Stopped: true, OneOffs: follow.WithOneOffs})
 	if err != nil {
 		return nil, err
 	}
-	list = slices.DeleteFunc(list, func(ct container.Summary) bool {
-		return oneOff(ct) && !all || !oneOff(ct) && !slices.Contains(services, ct.Labels[labelService])
+	list = slices.DeleteFunc(list, func(ct follow.Container) bool {
+		return ct.OneOff() && !all || !ct.OneOff() && !slices.Contains(services, ct.Service())
 	})
 	var st api.StackStatus
 	switch {
@@ -206,10 +207,10 @@ func (a *app) psRows(ctx context.Context, args []string, all bool) ([]psRow, err
 	for _, ct := range list {
 		has[ct.ID] = true
 		row := containerRow(name, ct)
-		if len(st.Nodes) > 0 || a.manyNodes() {
-			row.Node = a.hostOf(ct.ID)
+		if len(st.Nodes) > 0 || a.cluster.Several() {
+			row.Node = ct.Node.Hostname
 		}
-		if !runs(ct) {
+		if !ct.Alive() {
 			row.idle = true
 			row.ended(tasks[ct.ID], st.Stack.Services[row.Service].Container.Restart)
 		} else if t := tasks[ct.ID]; t != nil && ct.State == container.StatePaused {
@@ -218,7 +219,7 @@ func (a *app) psRows(ctx context.Context, args []string, all bool) ([]psRow, err
 		rows = append(rows, row)
 	}
 	for id, n := range st.Nodes {
-		if _, silent := a.isSilent(id); silent {
+		if _, silent := a.cluster.Unlisted(id); silent {
 			n.Down = true // or not known to be down yet
 			st.Nodes[id] = n
 		}
@@ -270,10 +271,10 @@ func cause(message, name string) string {
 
 var exited = regexp.MustCompile(`^Exited \((\d+)\)`)
 
-func containerRow(project string, ct container.Summary) psRow {
+func containerRow(project string, ct follow.Container) psRow {
 	r := psRow{
-		ID: ct.ID, Name: containerName(ct), Names: containerName(ct), Image: ct.Image, Command: strconv.Quote(ct.Command),
-		Project: project, Service: ct.Labels[labelService], State: string(ct.State), Status: ct.Status,
+		ID: ct.ID, Name: ct.Name(), Names: ct.Name(), Image: ct.Image, Command: strconv.Quote(ct.Command),
+		Project: project, Service: ct.Service(), State: string(ct.State), Status: ct.Status,
 		CreatedAt:  time.Unix(ct.Created, 0).Format("2006-01-02 15:04:05 -0700 MST"),
 		RunningFor: units.HumanDuration(time.Since(time.Unix(ct.Created, 0))) + " ago",
 		Publishers: []publisher{},
@@ -330,7 +331,7 @@ func host(addr string) string {
 // shows says whether a task without a container that we know of is listed: it
 // waits for something, or its node did not answer.
 func shows(st api.StackStatus, t stack.Task) bool {
-	if away(st, &t) {
+	if st.Nodes[t.Node].Down {
 		return t.Desired != stack.DesiredRemove && t.Status.State <= stack.TaskRunning
 	}
 	return t.Status.State < stack.TaskRunning || neverMade(t)
@@ -349,7 +350,7 @@ func taskRow(st api.StackStatus, t stack.Task) psRow {
 		name = fmt.Sprintf("%s-%s-%d", t.Stack, t.Service, t.Slot)
 	}
 	message := t.Status.Message
-	if away(st, &t) {
+	if st.Nodes[t.Node].Down {
 		message = "its node does not answer"
 	}
 	return psRow{
@@ -362,7 +363,7 @@ func taskRow(st api.StackStatus, t stack.Task) psRow {
 // taskWord is a task's state in a word.
 func taskWord(st api.StackStatus, t stack.Task) string {
 	switch s := t.Status.State; {
-	case away(st, &t):
+	case st.Nodes[t.Node].Down:
 		return "unknown"
 	case t.Status.Paused:
 		return "paused"

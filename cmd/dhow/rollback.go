@@ -66,16 +66,14 @@ func (a *app) rollback(ctx context.Context, f rollbackFlags, args []string) erro
 	if f.dryRun || res.Plan.Empty() {
 		return nil
 	}
-	w := watch{app: a, client: c, stack: name, index: res.Index, revision: res.Plan.Revision}
+	w := waitFor(api.GoalRunning, name, nil)
+	w.Index, w.Revision = res.Index, res.Plan.Revision
 	if f.wait {
-		w.goal = isHealthy
+		w.Goal = api.GoalHealthy
 	}
-	if limit := f.waitTimeout.value(); limit != nil && *limit > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, *limit, fmt.Errorf("not ready after %s", *limit))
-		defer cancel()
-	}
-	return w.run(ctx)
+	ctx, cancel := withWaitTimeout(ctx, f.waitTimeout, "ready")
+	defer cancel()
+	return a.await(ctx, c, w)
 }
 
 // before is the last revision that ran before what the stack is now, which may

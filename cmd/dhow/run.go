@@ -11,7 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/api/client"
+	"github.com/dhow-project/dhow/api/follow"
 	"github.com/dhow-project/dhow/stack"
 	"github.com/dhow-project/dhow/stack/compose"
 	"github.com/dhow-project/dhow/stack/plan"
@@ -119,7 +121,7 @@ func (a *app) runOnce(ctx context.Context, f runFlags, service string, command [
 	if err := a.makeNeeds(ctx, c, p, svc, f); err != nil {
 		return err
 	}
-	if needs.Containers, err = a.joinServices(ctx, c, p.Stack.Name, svc, &spec); err != nil {
+	if needs.Containers, err = a.joinServices(ctx, p.Stack.Name, svc, &spec); err != nil {
 		return err
 	}
 	if c, err = a.atItsData(ctx, c, p, spec, needs, f); err != nil {
@@ -151,8 +153,9 @@ func (a *app) makeNeeds(ctx context.Context, c *client.Client, p *compose.Projec
 	if len(deps) == 0 {
 		return nil
 	}
-	w := watch{app: a, client: c, stack: p.Stack.Name, services: deps, index: res.Index, goal: isHealthy}
-	return w.run(ctx)
+	w := waitFor(api.GoalHealthy, p.Stack.Name, deps)
+	w.Index = res.Index
+	return a.await(ctx, c, w)
 }
 
 // hasNeeds is nil when a stack has these services: enough for a run while the
@@ -222,7 +225,7 @@ func (a *app) oneOffSpec(s stack.Stack, svc stack.Service, f runFlags, command [
 		k, v, _ := strings.Cut(l, "=")
 		spec.Labels[k] = v
 	}
-	spec.Labels[labelProject], spec.Labels[labelService], spec.Labels[labelOneOff] = s.Name, svc.Name, "True"
+	spec.Labels[follow.LabelStack], spec.Labels[follow.LabelService], spec.Labels[follow.LabelOneOff] = s.Name, svc.Name, "True"
 	return resolveNames(s, spec, f.useAliases), nil
 }
 
@@ -233,7 +236,7 @@ func resolveNames(s stack.Stack, spec stack.ContainerSpec, aliases bool) stack.C
 			spec.Networks[i].Network = net.Name
 			spec.Networks[i].IPv4, spec.Networks[i].IPv6 = "", "" // static addresses belong to the service's own container
 			if aliases {
-				spec.Networks[i].Aliases = append(spec.Networks[i].Aliases, spec.Labels[labelService])
+				spec.Networks[i].Aliases = append(spec.Networks[i].Aliases, spec.Labels[follow.LabelService])
 			} else {
 				spec.Networks[i].Aliases = nil
 			}

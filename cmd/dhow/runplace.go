@@ -9,6 +9,7 @@ import (
 
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/api/client"
+	"github.com/dhow-project/dhow/api/follow"
 	"github.com/dhow-project/dhow/stack"
 	"github.com/dhow-project/dhow/stack/compose"
 )
@@ -79,19 +80,19 @@ func placeOf(ctx context.Context, c *client.Client, r api.PlaceRequest) (api.Con
 
 // joinServices replaces the services whose namespaces or volumes spec uses by
 // containers of theirs, and returns these: running ones before others.
-func (a *app) joinServices(ctx context.Context, c *client.Client, stackName string, svc stack.Service, spec *stack.ContainerSpec) (ids []string, err error) {
+func (a *app) joinServices(ctx context.Context, stackName string, svc stack.Service, spec *stack.ContainerSpec) (ids []string, err error) {
 	names := svc.Shares()
 	if len(names) == 0 {
 		return nil, nil
 	}
-	list, err := a.containers(ctx, c, stackName, names, true)
+	list, err := a.containers(ctx, stackName, names, true)
 	if err != nil {
 		return nil, err
 	}
 	byService, live := map[string]string{}, map[string]bool{}
 	for _, ct := range list {
-		if name := ct.Labels[labelService]; byService[name] == "" || runs(ct) && !live[name] {
-			byService[name], live[name] = ct.ID, runs(ct)
+		if name := ct.Service(); byService[name] == "" || ct.Alive() && !live[name] {
+			byService[name], live[name] = ct.ID, ct.Alive()
 		}
 	}
 	if name := spec.JoinContainers(byService); name != "" {
@@ -109,7 +110,7 @@ func (a *app) atItsData(ctx context.Context, c *client.Client, p *compose.Projec
 	}
 	there := c.At(at.Node)
 	f.images.build, f.images.noBuild = false, true // it was built where we are, which gives it away
-	if err := a.ensureImages(ctx, there, p, []string{spec.Labels[labelService]}, f.images); err != nil {
+	if err := a.ensureImages(ctx, there, p, []string{spec.Labels[follow.LabelService]}, f.images); err != nil {
 		return nil, fmt.Errorf("node %s: %w", at.Hostname, err)
 	}
 	if len(spec.Ports) > 0 {

@@ -12,3 +12,11 @@ import (
 func say(w io.Writer, format string, args ...any) {
 	fmt.Fprint(w, plain.Text(fmt.Sprintf(format, args...)))
 }
+
+// suffix returns sep and s, or nothing if s is empty.
+func suffix(sep, s string) string {
+	if s == "" {
+		return ""
+	}
+	return sep + s
+}

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/dhow-project/dhow/api/client"
+	"github.com/dhow-project/dhow/api/follow"
 	"github.com/dhow-project/dhow/internal/table"
 )
 
@@ -65,7 +65,7 @@ var statsColumns = []table.Column[statsRow]{
 
 // statsColumns has the node of each container when there are several.
 func (a *app) statsColumns() []table.Column[statsRow] {
-	if !a.manyNodes() {
+	if !a.cluster.Several() {
 		return statsColumns
 	}
 	return slices.Insert(slices.Clone(statsColumns), 1, table.Column[statsRow]{Head: "NODE", Value: func(r statsRow) string { return r.Node }})
@@ -86,10 +86,10 @@ func (a *app) statsRows(ctx context.Context, args []string) ([]statsRow, error) 
 				mu.Lock()
 				defer mu.Unlock()
 				rows[i] = statsOf(ct, s)
-				rows[i].Node = a.hostOf(ct.ID)
+				rows[i].Node = ct.Node.Hostname
 				return nil
 			})
-			if client.IsNotFound(err) || client.IsConflict(err) || a.lost(ct.ID, err) {
+			if a.vanished(ct, err) {
 				return nil
 			}
 			return err
@@ -99,8 +99,8 @@ func (a *app) statsRows(ctx context.Context, args []string) ([]statsRow, error) 
 	return slices.DeleteFunc(rows, func(r statsRow) bool { return r.ID == "" }), err // ended meanwhile, or on a node that is left out
 }
 
-func statsOf(ct container.Summary, s container.StatsResponse) statsRow {
-	r := statsRow{Name: containerName(ct), ID: shortID(ct.ID), PIDs: fmt.Sprint(s.PidsStats.Current)}
+func statsOf(ct follow.Container, s container.StatsResponse) statsRow {
+	r := statsRow{Name: ct.Name(), ID: shortID(ct.ID), PIDs: fmt.Sprint(s.PidsStats.Current)}
 	cpu, system := float64(s.CPUStats.CPUUsage.TotalUsage)-float64(s.PreCPUStats.CPUUsage.TotalUsage), float64(s.CPUStats.SystemUsage)-float64(s.PreCPUStats.SystemUsage)
 	percent := 0.0
 	if cpu > 0 && system > 0 {

@@ -397,8 +397,8 @@ func (a *app) rotateCA(ctx context.Context, c *client.Client, certFile, keyFile 
 	})
 }
 
-// lookAgain is between two looks at something that takes its time.
-const lookAgain = 500 * time.Millisecond
+// pollInterval is the pause between two requests that wait for a slow change.
+const pollInterval = 500 * time.Millisecond
 
 // rotated waits for the end of a rotation.
 func (a *app) rotated(ctx context.Context, c *client.Client, quiet bool) error {
@@ -416,7 +416,7 @@ func (a *app) rotated(ctx context.Context, c *client.Client, quiet bool) error {
 			said = true
 		}
 		select {
-		case <-time.After(lookAgain):
+		case <-time.After(pollInterval):
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -249,7 +249,7 @@ func (a *app) reset(ctx context.Context, c *client.Client, volumes bool) error {
 		}
 	}
 	for _, s := range stacks {
-		if err := a.removed(ctx, c, s.Stack.Name, nil); err != nil {
+		if err := a.await(ctx, c, waitFor(api.GoalGone, s.Stack.Name, nil)); err != nil {
 			return err
 		}
 	}

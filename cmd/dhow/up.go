@@ -2,12 +2,13 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/dhow-project/dhow/api"
+	"github.com/dhow-project/dhow/api/readiness"
 	"github.com/dhow-project/dhow/stack"
 	"github.com/dhow-project/dhow/stack/plan"
 )
@@ -20,7 +21,7 @@ type upFlags struct {
 	images                                   imageFlags
 	waitTimeout                              seconds
 	grace                                    seconds
-	foreground
+	foregroundFlags
 }
 
 func upCmd(a *app) *cobra.Command {
@@ -64,7 +65,7 @@ func (f *upFlags) register(c *cobra.Command, a *app) {
 	fl.BoolVar(&f.abortOnExit, "abort-on-container-exit", false, "stop all when any container ends; excludes --detach")
 	fl.BoolVar(&f.abortOnFailure, "abort-on-container-failure", false, "stop all when any container ends with an error; excludes --detach")
 	fl.StringVar(&f.exitCodeFrom, "exit-code-from", "", "end with the exit code of this `SERVICE`; implies --abort-on-container-exit")
-	fl.BoolVar(&f.noLogPrefix, "no-log-prefix", false, "output without names of services")
+	fl.BoolVar(&f.noPrefix, "no-log-prefix", false, "output without names of services")
 	fl.BoolVar(&f.noColor, "no-color", false, "output without colours")
 	fl.BoolVar(&f.timestamps, "timestamps", false, "output with the time of each line")
 	mustComplete(c.RegisterFlagCompletionFunc("pull", cobra.FixedCompletions(pullPolicies, cobra.ShellCompDirectiveNoFileComp)))
@@ -73,7 +74,7 @@ func (f *upFlags) register(c *cobra.Command, a *app) {
 }
 
 func (f upFlags) check() error {
-	aborts := f.abortOnExit || f.abortOnFailure || f.exitCodeFrom != ""
+	aborts := f.aborts()
 	switch {
 	case f.forceRecreate && f.noRecreate:
 		return usagef("--force-recreate and --no-recreate exclude each other")
@@ -119,6 +120,16 @@ func (f upFlags) options(services []string) plan.Options {
 	}
 }
 
+func (f upFlags) goal() api.Goal {
+	switch {
+	case f.noStart:
+		return api.GoalCreated
+	case f.wait:
+		return api.GoalHealthy
+	}
+	return api.GoalRunning
+}
+
 func (a *app) up(ctx context.Context, f upFlags, services []string) error {
 	if err := f.check(); err != nil {
 		return err
@@ -135,11 +146,12 @@ func (a *app) up(ctx context.Context, f upFlags, services []string) error {
 		return err
 	}
 	chosen := chosenServices(p.Stack, services, f.noDeps)
+	var develop *session
 	if f.watch {
-		if f.develop, err = a.newSession(p); err != nil {
+		if develop, err = a.newSession(p); err != nil {
 			return err
 		}
-		defer f.develop.Close()
+		defer develop.Close()
 	}
 	if f.dryRun {
 		return a.plan(ctx, c, p, f, services, "")
@@ -160,22 +172,15 @@ func (a *app) up(ctx context.Context, f upFlags, services []string) error {
 	for _, n := range res.Plan.Notes {
 		say(a.err, "note: %v\n", n)
 	}
-	w := watch{app: a, client: c, stack: p.Stack.Name, services: chosen, index: res.Index, revision: res.Plan.Revision, updates: updatesOf(res.Plan, p.Stack)}
-	switch {
-	case f.noStart:
-		w.goal = isCreated
-	case f.wait:
-		w.goal = isHealthy
-	case !f.detach:
-		f.attached = attached(p.Stack, chosen)
-		return a.runForeground(ctx, w, f, began)
+	w := waitFor(f.goal(), p.Stack.Name, chosen)
+	w.Index, w.Revision, w.Updates = res.Index, res.Plan.Revision, readiness.UpdatesOf(res.Plan.Steps, p.Stack)
+	if !f.detach && !f.wait && !f.noStart {
+		fg := &foreground{app: a, client: c, flags: f, wait: w, attached: attached(p.Stack, chosen), since: began, develop: develop}
+		return fg.run(ctx)
 	}
-	if limit := f.waitTimeout.value(); limit != nil && *limit > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, *limit, fmt.Errorf("not ready after %s", *limit))
-		defer cancel()
-	}
-	if err := w.run(ctx); err != nil || f.noStart || res.Plan.Empty() {
+	ctx, cancel := withWaitTimeout(ctx, f.waitTimeout, "ready")
+	defer cancel()
+	if err := a.await(ctx, c, w); err != nil || f.noStart || res.Plan.Empty() {
 		return err
 	}
 	return a.copyImages(ctx, c, p.Stack.Name)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/api/client"
+	"github.com/dhow-project/dhow/api/follow"
 	"github.com/dhow-project/dhow/internal/table"
 )
 
@@ -51,11 +52,10 @@ func (a *app) volumesOfAll(c *client.Client, ctx context.Context, f client.Filte
 	g, gctx := errgroup.WithContext(ctx)
 	for _, p := range peers {
 		g.Go(func() error {
-			nctx, cancel := context.WithTimeout(gctx, answerTime)
+			nctx, cancel := context.WithTimeout(gctx, follow.AnswerTimeout)
 			defer cancel()
 			list, err := volumesFrom(nctx, c, p, f)
-			if gctx.Err() == nil && gone(err, p) {
-				a.leaveOut(p.Hostname, whyGone(p.Hostname, err))
+			if gctx.Err() == nil && a.cluster.PeerLost(p, err) {
 				return nil
 			}
 			mu.Lock()
