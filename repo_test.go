@@ -122,9 +122,11 @@ var layers = []struct {
 	{[]string{"cluster"}, []string{"stack", "stack/plan", "runtime", "internal/durable", "cluster/..."}, "wires the manager's parts"},
 	{[]string{"api"}, []string{"stack", "stack/plan", "runtime"}, "types only"},
 	{[]string{"api/client"}, []string{"api", "stack", "stack/plan", "runtime"}, "knows the wire, not the daemon"},
-	{[]string{"api/server"}, []string{"api", "stack", "stack/plan", "runtime", "runtime/events", "cluster", "volumes/..."}, "translation only; declares what it serves"},
+	{[]string{"api/readiness"}, []string{"api", "stack", "stack/plan"}, "a pure subject"},
+	{[]string{"api/rollout", "api/follow"}, []string{"api", "api/client", "api/readiness", "stack", "stack/plan", "runtime"}, "they run in clients too, so they know the daemon by its API only"},
+	{[]string{"api/server"}, []string{"api/...", "stack", "stack/plan", "runtime", "runtime/events", "cluster", "volumes/..."}, "translation only; declares what it serves"},
 	{[]string{"internal/daemon"}, []string{"..."}, "wires a node"},
-	{[]string{"cmd/dhow/..."}, []string{"api", "api/client", "stack/...", "runtime", "internal/...", "cmd/dhow/..."}, "a thin client; the daemon comes from internal/daemon"},
+	{[]string{"cmd/dhow/..."}, []string{"api", "api/client", "api/follow", "api/readiness", "api/rollout", "stack/...", "runtime", "internal/...", "cmd/dhow/..."}, "a thin client; the daemon comes from internal/daemon"},
 	{[]string{"internal/..."}, []string{"stack", "runtime", "internal/..."}, "small helpers"},
 	{[]string{"", "tests/..."}, []string{"..."}, "tests see all"},
 }
@@ -171,7 +173,7 @@ var homes = map[string][]string{
 	"github.com/miekg/dns":                 {"overlaynet/dns", "tests/cluster"},
 	"github.com/containerd/containerd":     {"runtime/image/...", "runtime/oci", "runtime/build/..."},
 	"github.com/moby/patternmatcher":       {"internal/develop", "runtime/build/..."},
-	"github.com/moby/moby/api":             {"api/server", "api/client", "api", "cmd/dhow", "runtime/build/classic", "tests/..."},
+	"github.com/moby/moby/api":             {"api/server", "api/client", "api/follow", "api", "cmd/dhow", "runtime/build/classic", "tests/..."},
 	"github.com/spf13/cobra":               {"cmd/dhow/..."},
 	"github.com/distribution/distribution": {"tests/...", "runtime/image/imagetest"},
 	"github.com/rogpeppe/go-internal":      {"tests/..."},
@@ -244,7 +246,7 @@ var impure = map[string][]string{
 }
 
 func TestPurePackagesStayPure(t *testing.T) {
-	pure := []string{"stack", "stack/plan", "cluster/state", "cluster/reconcile", "cluster/schedule", "cluster/loop", "cluster/address", "overlaynet/ipam"}
+	pure := []string{"api/readiness", "stack", "stack/plan", "cluster/state", "cluster/reconcile", "cluster/schedule", "cluster/loop", "cluster/address", "overlaynet/ipam"}
 	for _, f := range sources(t) {
 		if f.test || !within(f.dir, pure...) {
 			continue

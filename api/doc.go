@@ -6,6 +6,9 @@
 // types of github.com/moby/moby/api instead, plus the older fields in this
 // package that clients of API 1.24 to 1.51 still read.
 //
-//	api/server: HTTP -> engine, images, volumes, networks, stacks
-//	api/client: CLI and programs -> HTTP
+//	api/server:    HTTP -> engine, images, volumes, networks, stacks
+//	api/client:    CLI and programs -> HTTP
+//	api/readiness: the status of a stack -> how far it is from a goal
+//	api/rollout:   waits for such a goal, through a client
+//	api/follow:    reads logs and events of all nodes, through a client
 package api

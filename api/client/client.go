@@ -58,6 +58,12 @@ func Dial(host string) (*Client, error) {
 	return c, nil
 }
 
+// WithTransport returns a client that sends its requests through t. It has no
+// socket, so methods that take over a connection, such as Attach, fail.
+func WithTransport(t http.RoundTripper) *Client {
+	return &Client{http: &http.Client{Transport: t}}
+}
+
 // Host is what Dial was given.
 func (c *Client) Host() string { return c.host }
 

@@ -63,7 +63,7 @@ func (c *Client) Events(ctx context.Context, since, until time.Time, f Filters, 
 	return lines(ctx, c, request{method: http.MethodGet, path: docker + "/events", query: q}, each)
 }
 
-// EventsOf is Events of another node: by ID or hostname.
+// EventsOf is Events of another node: by ID or hostname. "" is the daemon's own node.
 func (c *Client) EventsOf(ctx context.Context, node string, since, until time.Time, f Filters, each func(api.EventMessage) error) error {
 	q := url.Values{}
 	setTime(q, "since", since)

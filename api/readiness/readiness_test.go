@@ -56,8 +56,12 @@ func draining(st *api.StackStatus)   { st.Services[0].Moving = 1 }
 func outdated(st *api.StackStatus)   { st.Tasks[0].Version = 1 }
 func restarting(st *api.StackStatus) { st.Tasks[0].Wanted = 1 }
 func retrying(st *api.StackStatus)   { st.Tasks[0].Retry = 1 }
-func surplus(st *api.StackStatus)    { st.Tasks[0].Desired, st.Services[0].Wanted = stack.DesiredRemove, 1 }
-func down(st *api.StackStatus)       { st.Nodes = map[string]api.StackNode{"n": {Hostname: "n1", Down: true}} }
+func surplus(st *api.StackStatus) {
+	st.Tasks[0].Desired, st.Services[0].Wanted = stack.DesiredRemove, 1
+}
+func down(st *api.StackStatus) {
+	st.Nodes = map[string]api.StackNode{"n": {Hostname: "n1", Down: true}}
+}
 
 func update(state stack.UpdateState, message string) edit {
 	return func(st *api.StackStatus) { st.Services[0].Update = &stack.UpdateStatus{State: state, Message: message} }
@@ -74,7 +78,9 @@ func describe(r api.Readiness) string {
 func TestJudge(t *testing.T) {
 	to := func(g api.Goal) Target { return Target{Goal: g} }
 	run, serve := to(api.GoalRunning), to(api.GoalHealthy)
-	updating := func(rule *stack.UpdateRule) Target { return Target{Goal: api.GoalHealthy, Updates: Updates{"web": rule}} }
+	updating := func(rule *stack.UpdateRule) Target {
+		return Target{Goal: api.GoalHealthy, Updates: Updates{"web": rule}}
+	}
 	for _, tc := range []struct {
 		name   string
 		target Target

@@ -38,7 +38,9 @@ func (r recording) WatchStack(ctx context.Context, _ string, each func(api.Stack
 }
 
 func (recording) History(context.Context, string) ([]api.Revision, error) {
-	recreate := func(name string) []plan.Step { return []plan.Step{{Kind: plan.Service, Action: plan.Recreate, Name: name}} }
+	recreate := func(name string) []plan.Step {
+		return []plan.Step{{Kind: plan.Service, Action: plan.Recreate, Name: name}}
+	}
 	return []api.Revision{{Number: 3, Changes: recreate("web")}, {Number: 2, Changes: recreate("db")}, {Number: 1}}, nil
 }
 

@@ -14,24 +14,9 @@ import (
 
 // events streams what happens. Every event is flushed at once.
 func (s *server) events(w http.ResponseWriter, r *http.Request) error {
-	f, err := readFilters(r, "config", "container", "daemon", "event", "image", "label", "network", "node",
-		"plugin", "scope", "secret", "service", "type", "volume")
+	f, since, until, err := eventParams(r)
 	if err != nil {
 		return err
-	}
-	since, err := timeParam(r, "since")
-	if err != nil {
-		return err
-	}
-	if r.URL.Query().Get("since") == "0" { // here it is a time: all that is remembered
-		since = time.Unix(0, 1)
-	}
-	until, err := timeParam(r, "until")
-	if err != nil {
-		return err
-	}
-	if !since.IsZero() && !until.IsZero() && since.After(until) {
-		return invalid("`since` time (%s) cannot be after `until` time (%s)", stamp(since), stamp(until))
 	}
 	if s.Bus == nil {
 		return notYet("events")
@@ -53,6 +38,30 @@ func (s *server) events(w http.ResponseWriter, r *http.Request) error {
 	}
 	_ = out.Close()
 	return nil //nolint:nilerr // a client that has gone is no error
+}
+
+// eventParams reads the parameters that select events.
+func eventParams(r *http.Request) (f filters, since, until time.Time, err error) {
+	f, err = readFilters(r, "config", "container", "daemon", "event", "image", "label", "network", "node",
+		"plugin", "scope", "secret", "service", "type", "volume")
+	if err != nil {
+		return nil, since, until, err
+	}
+	since, err = timeParam(r, "since")
+	if err != nil {
+		return nil, since, until, err
+	}
+	if r.URL.Query().Get("since") == "0" { // here it is a time: all that is remembered
+		since = time.Unix(0, 1)
+	}
+	until, err = timeParam(r, "until")
+	if err != nil {
+		return nil, since, until, err
+	}
+	if !since.IsZero() && !until.IsZero() && since.After(until) {
+		return nil, since, until, invalid("`since` time (%s) cannot be after `until` time (%s)", stamp(since), stamp(until))
+	}
+	return f, since, until, nil
 }
 
 func toEvent(e *runtime.Event) api.EventMessage {

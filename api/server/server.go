@@ -48,6 +48,8 @@ func New(c Config) http.Handler {
 	s.buildRoutes()
 	s.notYetRoutes()
 	s.dhowRoutes()
+	s.followRoutes()
+	s.readinessRoutes()
 	s.clusterRoutes()
 	return s
 }
