@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -51,7 +52,7 @@ type bakeTarget struct {
 // bakeFile is an order for docker's tools. The group default is what was asked
 // for; other targets are what it builds on.
 func bakeFile(o api.BuildOrder, asked []string) bake {
-	targets := bakeNames(sortedKeys(o.Builds))
+	targets := bakeNames(slices.Sorted(maps.Keys(o.Builds)))
 	out := bake{Group: map[string]bakeGroup{"default": {}}, Target: map[string]bakeTarget{}}
 	for _, name := range asked {
 		out.Group["default"] = bakeGroup{Targets: append(out.Group["default"].Targets, targets[name])}
@@ -114,7 +115,7 @@ func bakeBuild(b stack.Build, targets map[string]string) bakeTarget {
 			t.Secret = append(t.Secret, fmt.Sprintf("id=%s,type=file,src=%s", s.ID, s.File))
 		}
 	}
-	for _, id := range sortedKeys(b.SSH) {
+	for _, id := range slices.Sorted(maps.Keys(b.SSH)) {
 		t.SSH = append(t.SSH, strings.TrimSuffix(id+"="+b.SSH[id], "="))
 	}
 	for _, u := range b.Ulimits {

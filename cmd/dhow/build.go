@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -160,7 +161,8 @@ func (a *app) build(ctx context.Context, f buildFlags, services []string) error 
 // pushedNames are those of images that have one of the file: others are no registry's.
 func pushedNames(p *compose.Project, services []string) (out []string) {
 	for _, name := range services {
-		if b, _ := p.Build(name); p.NamesImage(name) {
+		b, _ := p.Build(name)
+		if p.NamesImage(name) {
 			out = append(out, b.Tags...)
 		}
 	}
@@ -308,7 +310,7 @@ func (a *app) buildProgress() string {
 // withSecrets puts the values of variables in place of their names: they may be
 // of an env file, which only we have read.
 func withSecrets(p *compose.Project, o api.BuildOrder) (api.BuildOrder, error) {
-	for _, name := range sortedKeys(o.Builds) {
+	for _, name := range slices.Sorted(maps.Keys(o.Builds)) {
 		b := o.Builds[name]
 		b.Secrets = slices.Clone(b.Secrets)
 		for i, s := range b.Secrets {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -25,7 +26,7 @@ func (a *app) completeServices(cmd *cobra.Command, args []string, _ string) ([]s
 
 func (a *app) serviceNames(ctx context.Context) []string {
 	if p, err := compose.Load(ctx, a.composeOptions(nil)); err == nil {
-		return sortedKeys(p.Stack.Services)
+		return slices.Sorted(maps.Keys(p.Stack.Services))
 	}
 	name, err := a.stackName(ctx)
 	if err != nil {
@@ -33,7 +34,7 @@ func (a *app) serviceNames(ctx context.Context) []string {
 	}
 	return a.ask(ctx, func(ctx context.Context, c *client.Client) ([]string, error) {
 		st, err := c.Stack(ctx, name)
-		return sortedKeys(st.Stack.Services), err
+		return slices.Sorted(maps.Keys(st.Stack.Services)), err
 	})
 }
 

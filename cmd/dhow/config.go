@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -58,7 +60,7 @@ func (a *app) config(ctx context.Context, f configFlags, args []string) error {
 	case f.quiet:
 		return nil
 	case f.services:
-		return lines(sortedKeys(p.Stack.Services))
+		return lines(slices.Sorted(maps.Keys(p.Stack.Services)))
 	case f.volumes:
 		return lines(p.Volumes())
 	case f.networks:
@@ -68,7 +70,7 @@ func (a *app) config(ctx context.Context, f configFlags, args []string) error {
 	case f.images:
 		return lines(p.Images())
 	case f.hash != "":
-		return a.printHashes(p.Stack.ServiceHash, sortedKeys(p.Stack.Services), f.hash)
+		return a.printHashes(p.Stack.ServiceHash, slices.Sorted(maps.Keys(p.Stack.Services)), f.hash)
 	}
 	data, err := p.YAML()
 	switch f.format {

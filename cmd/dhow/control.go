@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -144,7 +145,8 @@ func (a *app) removeStopped(ctx context.Context, c *client.Client, name string, 
 		}
 	}
 	if named && len(up) > 0 {
-		return hinted{fmt.Errorf("still running: %s", strings.Join(sortedKeys(up), ", ")), "dhow rm --stop " + strings.Join(sortedKeys(up), " ")}
+		names := slices.Sorted(maps.Keys(up))
+		return hinted{fmt.Errorf("still running: %s", strings.Join(names, ", ")), "dhow rm --stop " + strings.Join(names, " ")}
 	}
 	return nil
 }

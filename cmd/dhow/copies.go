@@ -11,7 +11,7 @@ import (
 // nodes, so that a lost machine does not take them along. That this cannot be done
 // now is a warning: the stack runs, and the cluster goes on trying.
 func (a *app) copyImages(ctx context.Context, c *client.Client, stackName string) error {
-	began, told := time.Now(), false
+	began, announced := time.Now(), false
 	for {
 		done, err := c.CopyImages(ctx, stackName)
 		switch {
@@ -24,8 +24,8 @@ func (a *app) copyImages(ctx context.Context, c *client.Client, stackName string
 			return nil
 		case done:
 			return nil
-		case !told && time.Since(began) > time.Second:
-			told = true
+		case !announced && time.Since(began) > time.Second:
+			announced = true
 			say(a.err, "copying images that no registry has to a second node\n")
 		}
 	}

@@ -133,13 +133,13 @@ func (a *app) detachDaemon(ctx context.Context, cfg daemon.Config, args []string
 		defer close(ended)
 		_ = cmd.Wait() // its log tells more
 	}()
-	told := make(chan error, 1)
+	notified := make(chan error, 1)
 	go func() {
 		_, err := ready.Read(make([]byte, 64))
-		told <- err
+		notified <- err
 	}()
 	select {
-	case err = <-told:
+	case err = <-notified:
 	case <-ended:
 		return nil, hinted{errors.New("the daemon ended at once: " + lastLine(logPath)), "cat " + logPath}
 	case <-ctx.Done():

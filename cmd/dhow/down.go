@@ -4,7 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sort"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -138,7 +139,7 @@ func (a *app) removeOneOffs(ctx context.Context, c *client.Client, name string, 
 
 // tellLeftNetworks names the networks that stay, as others use them.
 func (a *app) tellLeftNetworks(ctx context.Context, c *client.Client, st api.StackStatus) error {
-	for _, key := range sortedKeys(st.Stack.Networks) {
+	for _, key := range slices.Sorted(maps.Keys(st.Stack.Networks)) {
 		v, err := c.NetworkView(ctx, st.Stack.Networks[key].Name)
 		if client.IsNotFound(err) {
 			continue
@@ -200,7 +201,7 @@ func (a *app) removeLeftNetworks(ctx context.Context, c *client.Client, name str
 // removeVolumes removes the volumes that a stack declares, but external ones.
 func (a *app) removeVolumes(ctx context.Context, c *client.Client, st api.StackStatus) error {
 	var errs []error
-	for _, key := range sortedKeys(st.Stack.Volumes) {
+	for _, key := range slices.Sorted(maps.Keys(st.Stack.Volumes)) {
 		v := st.Stack.Volumes[key]
 		if v.External {
 			continue
@@ -247,7 +248,7 @@ func (a *app) removeImages(ctx context.Context, c *client.Client, f downFlags, s
 		}
 	}
 	var errs []error
-	for _, ref := range sortedKeys(refs) {
+	for _, ref := range slices.Sorted(maps.Keys(refs)) {
 		switch _, err := c.RemoveImage(ctx, ref, false, false); {
 		case err == nil:
 			say(a.err, "removed image %v\n", ref)
@@ -256,13 +257,4 @@ func (a *app) removeImages(ctx context.Context, c *client.Client, f downFlags, s
 		}
 	}
 	return errors.Join(errs...)
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
-	return keys
 }

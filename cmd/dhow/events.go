@@ -3,6 +3,8 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -68,7 +70,7 @@ func (a *app) printEvent(e api.EventMessage, asJSON bool) error {
 		})
 	}
 	var parts []string
-	for _, k := range sortedKeys(attrs) {
+	for _, k := range slices.Sorted(maps.Keys(attrs)) {
 		parts = append(parts, k+"="+attrs[k])
 	}
 	line := fmt.Sprintf("%s %s %s %s (%s)", t.Format("2006-01-02 15:04:05.000000"), e.Type, e.Action, e.Actor.ID[:min(12, len(e.Actor.ID))], strings.Join(parts, ", "))

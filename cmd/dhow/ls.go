@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -74,7 +76,7 @@ func stackWord(s api.StackStatus) string {
 		count[taskWord(s, t)]++
 	}
 	var parts []string
-	for _, k := range sortedKeys(count) {
+	for _, k := range slices.Sorted(maps.Keys(count)) {
 		parts = append(parts, fmt.Sprintf("%s(%d)", k, count[k]))
 	}
 	return strings.Join(parts, ", ")

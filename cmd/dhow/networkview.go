@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -95,7 +97,7 @@ func (a *app) printNetwork(v stack.NetworkView) error {
 	for i, r := range n.Virtual {
 		lines = append(lines, [2]string{heading("virtual", i), r + taken(v.Usage, r, true)})
 	}
-	for i, d := range sortedKeys(n.Forward) {
+	for i, d := range slices.Sorted(maps.Keys(n.Forward)) {
 		lines = append(lines, [2]string{heading("forward", i), d + " to " + strings.Join(n.Forward[d], ", ")})
 	}
 	for _, l := range lines {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -101,7 +102,8 @@ func rowOfNode(n api.Node, self string) nodeRow {
 		EngineVersion: n.Description.Engine.EngineVersion, Role: string(n.Spec.Role), Labels: labelList(n.Spec.Labels), Addr: n.Status.Addr, Message: n.Status.Message,
 		TLSStatus: "Ready", Self: n.ID == self}
 	if m := n.ManagerStatus; m != nil {
-		if r.ManagerStatus = capital(string(m.Reachability)); m.Leader {
+		r.ManagerStatus = capital(string(m.Reachability))
+		if m.Leader {
 			r.ManagerStatus = "Leader"
 		}
 	}
@@ -192,10 +194,10 @@ func (a *app) printNode(n api.Node) {
 	for _, l := range lines {
 		say(a.out, "%-14s%s\n", l[0], l[1])
 	}
-	for _, k := range sortedKeys(n.Spec.Labels) {
+	for _, k := range slices.Sorted(maps.Keys(n.Spec.Labels)) {
 		say(a.out, "%-14s%s=%s\n", "label", k, n.Spec.Labels[k])
 	}
-	for _, k := range sortedKeys(n.Description.Engine.Labels) {
+	for _, k := range slices.Sorted(maps.Keys(n.Description.Engine.Labels)) {
 		say(a.out, "%-14s%s=%s\n", "engine label", k, n.Description.Engine.Labels[k])
 	}
 }
@@ -269,7 +271,7 @@ func (a *app) taskLines(ctx context.Context, nodes []string, f client.Filters, h
 		}
 		host[n.ID] = n.Description.Hostname
 	}
-	f["node"] = sortedKeys(host)
+	f["node"] = slices.Sorted(maps.Keys(host))
 	tasks, err := c.Tasks(ctx, f, how)
 	if err != nil {
 		return nil, err

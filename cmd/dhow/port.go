@@ -119,7 +119,8 @@ func portList(ps []publisher) string {
 	ends := map[publisher]int{} // the port that would go on with a range
 	for _, p := range ps {
 		four := p
-		if four.URL = "0.0.0.0"; p.URL == "::" && everywhere[four] {
+		four.URL = "0.0.0.0"
+		if p.URL == "::" && everywhere[four] {
 			continue
 		}
 		i, goesOn := ends[p]
@@ -131,7 +132,8 @@ func portList(ps []publisher) string {
 			ranges = append(ranges, portRange{publisher: p})
 		}
 		next := p
-		if next.TargetPort++; p.PublishedPort != 0 {
+		next.TargetPort++
+		if p.PublishedPort != 0 {
 			next.PublishedPort++
 		}
 		ends[next] = i

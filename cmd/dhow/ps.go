@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -290,7 +291,7 @@ func containerRow(project string, ct follow.Container) psRow {
 	if ct.Health != nil && r.Health == "" && ct.Health.Status != "none" {
 		r.Health = string(ct.Health.Status)
 	}
-	for _, k := range sortedKeys(ct.Labels) {
+	for _, k := range slices.Sorted(maps.Keys(ct.Labels)) {
 		r.Labels = strings.TrimPrefix(r.Labels+","+k+"="+ct.Labels[k], ",")
 	}
 	for _, m := range ct.Mounts {
@@ -301,7 +302,7 @@ func containerRow(project string, ct follow.Container) psRow {
 		r.Mounts = strings.TrimPrefix(r.Mounts+","+source, ",")
 	}
 	if ct.NetworkSettings != nil {
-		r.Networks = strings.Join(sortedKeys(ct.NetworkSettings.Networks), ",")
+		r.Networks = strings.Join(slices.Sorted(maps.Keys(ct.NetworkSettings.Networks)), ",")
 	}
 	for _, p := range ct.Ports {
 		url := ""

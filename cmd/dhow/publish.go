@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -83,7 +84,7 @@ func (a *app) publish(ctx context.Context, name string, f publishFlags) error {
 // pin asks the registries for the digests of the stack's images.
 func pin(ctx context.Context, c *client.Client, b *compose.Bundle) (err error) {
 	digests := map[string]string{}
-	for _, service := range sortedKeys(b.Services) {
+	for _, service := range slices.Sorted(maps.Keys(b.Services)) {
 		image := b.Services[service]
 		if digests[image] != "" {
 			continue

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -100,7 +101,7 @@ func (a *app) runOnce(ctx context.Context, f runFlags, service string, command [
 	}
 	svc, ok := p.Stack.Services[service]
 	if !ok {
-		return noService("", service, sortedKeys(p.Stack.Services))
+		return noService("", service, slices.Sorted(maps.Keys(p.Stack.Services)))
 	}
 	spec, err := a.oneOffSpec(p.Stack, svc, f, command)
 	if err != nil {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -102,13 +103,14 @@ func (f upFlags) check() error {
 
 // checkServices refuses flags that name services which the file does not have.
 func (f upFlags) checkServices(s stack.Stack) error {
-	for _, name := range sortedKeys(f.scale) {
+	known := slices.Sorted(maps.Keys(s.Services))
+	for _, name := range slices.Sorted(maps.Keys(f.scale)) {
 		if _, ok := s.Services[name]; !ok {
-			return noService("--scale: ", name, sortedKeys(s.Services))
+			return noService("--scale: ", name, known)
 		}
 	}
 	if _, ok := s.Services[f.exitCodeFrom]; f.exitCodeFrom != "" && !ok {
-		return noService("--exit-code-from: ", f.exitCodeFrom, sortedKeys(s.Services))
+		return noService("--exit-code-from: ", f.exitCodeFrom, known)
 	}
 	return nil
 }
