@@ -114,6 +114,9 @@ var layers = []struct {
 	{[]string{"runtime/engine"}, []string{"stack", "runtime", "runtime/events", "runtime/oci", "runtime/health", "runtime/shim/...", "overlaynet", "volumes", "internal/durable", "internal/sparse"}, "drives its own tools; other subjects by their types only"},
 	{[]string{"cluster/state", "cluster/reconcile", "cluster/schedule"}, []string{"stack", "stack/plan", "cluster/state", "cluster/schedule"}, "pure subjects"},
 	{[]string{"cluster/address"}, []string{"stack", "cluster/state", "overlaynet/ipam"}, "a pure subject; what an address is, a network's own books say on each node as here"},
+	{[]string{"cluster/view"}, []string{"stack", "stack/plan", "runtime", "cluster/state", "cluster/schedule", "cluster/address"}, "pure functions of a snapshot"},
+	{[]string{"cluster/allocate", "cluster/vault"}, []string{"stack", "runtime", "cluster/state", "cluster/view", "cluster/seal"}, "they return changes; the caller stores them"},
+	{[]string{"cluster/deploy"}, []string{"stack", "stack/plan", "runtime", "cluster/state", "cluster/schedule", "cluster/view", "cluster/allocate", "cluster/vault"}, "reaches consensus and other nodes through interfaces that it declares"},
 	{[]string{"cluster/loop"}, []string{"stack", "cluster/state", "cluster/schedule", "cluster/reconcile", "cluster/address"}, "wires the pure subjects, and is as pure itself"},
 	{[]string{"cluster/consensus", "cluster/dispatch", "cluster/gossip"}, []string{"stack", "cluster/state", "internal/durable"}, "adapters never import each other"},
 	{[]string{"cluster/identity", "cluster/seal"}, []string{"stack", "runtime", "internal/durable"}, "certificates and keys of one node: no network, no state"},
@@ -124,7 +127,7 @@ var layers = []struct {
 	{[]string{"api/client"}, []string{"api", "stack", "stack/plan", "runtime"}, "knows the wire, not the daemon"},
 	{[]string{"api/readiness"}, []string{"api", "stack", "stack/plan"}, "a pure subject"},
 	{[]string{"api/rollout", "api/follow"}, []string{"api", "api/client", "api/readiness", "stack", "stack/plan", "runtime"}, "they run in clients too, so they know the daemon by its API only"},
-	{[]string{"api/server"}, []string{"api/...", "stack", "stack/plan", "runtime", "runtime/events", "cluster", "volumes/..."}, "translation only; declares what it serves"},
+	{[]string{"api/server"}, []string{"api/...", "stack", "stack/plan", "runtime", "runtime/events", "cluster", "cluster/allocate", "cluster/deploy", "volumes/..."}, "translation only; declares what it serves"},
 	{[]string{"internal/daemon"}, []string{"..."}, "wires a node"},
 	{[]string{"cmd/dhow/..."}, []string{"api", "api/client", "api/follow", "api/readiness", "api/rollout", "stack/...", "runtime", "internal/...", "cmd/dhow/..."}, "a thin client; the daemon comes from internal/daemon"},
 	{[]string{"internal/..."}, []string{"stack", "runtime", "internal/..."}, "small helpers"},
@@ -246,7 +249,7 @@ var impure = map[string][]string{
 }
 
 func TestPurePackagesStayPure(t *testing.T) {
-	pure := []string{"api/readiness", "stack", "stack/plan", "cluster/state", "cluster/reconcile", "cluster/schedule", "cluster/loop", "cluster/address", "overlaynet/ipam"}
+	pure := []string{"api/readiness", "stack", "stack/plan", "cluster/state", "cluster/reconcile", "cluster/schedule", "cluster/loop", "cluster/address", "cluster/view", "overlaynet/ipam"}
 	for _, f := range sources(t) {
 		if f.test || !within(f.dir, pure...) {
 			continue

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dhow-project/dhow/cluster/allocate"
 	"github.com/dhow-project/dhow/cluster/identity"
 	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/runtime"
@@ -46,7 +47,7 @@ func (m *Manager) Admit(ctx context.Context, a Admission) (Certificates, error) 
 	if err := m.preview(a); err != nil {
 		return Certificates{}, err
 	}
-	if err := m.turn(ctx); err != nil {
+	if err := m.write.Lock(ctx); err != nil {
 		return Certificates{}, fmt.Errorf("join: %w", err)
 	}
 	defer m.write.Unlock()
@@ -69,7 +70,7 @@ func (m *Manager) Admit(ctx context.Context, a Admission) (Certificates, error) 
 	n := withFacts(joiner(snap, key, role), a.Node)
 	n.Availability, n.Issuer = a.Availability, c.CA.Digest
 	if n.Number == 0 {
-		if n.Number, err = pickNumber(snap.Cluster(), snap.Nodes(), meshOf(snap)); err != nil {
+		if n.Number, err = allocate.NodeNumber(snap); err != nil {
 			return Certificates{}, fmt.Errorf("join: %w", err)
 		}
 	}
@@ -80,7 +81,7 @@ func (m *Manager) Admit(ctx context.Context, a Admission) (Certificates, error) 
 	if err != nil {
 		return Certificates{}, fmt.Errorf("join: %w", err)
 	}
-	if _, err := m.propose(ctx, []state.Change{{Node: &n}}); err != nil {
+	if _, err := m.write.Propose(ctx, []state.Change{{Node: &n}}); err != nil {
 		return Certificates{}, fmt.Errorf("join: %w", err)
 	}
 	m.formats.set(n.ID, a.Node.Format)
@@ -147,11 +148,11 @@ func (m *Manager) Renew(_ context.Context, node string, csr []byte) (Certificate
 		return Certificates{}, fmt.Errorf("node %s is not of this cluster: %w", node, runtime.ErrForbidden)
 	}
 	if n.Role == stack.RoleWorker && m.reachable()[node] {
-		return Certificates{}, fmt.Errorf("node %s still has a vote: %w", name(n), runtime.ErrUnavailable)
+		return Certificates{}, fmt.Errorf("node %s still has a vote: %w", n.DisplayName(), runtime.ErrUnavailable)
 	}
 	p, err := m.issueCertificates(c, n, csr)
 	if err != nil {
-		return p, fmt.Errorf("renew the certificate of %s: %w", name(n), err)
+		return p, fmt.Errorf("renew the certificate of %s: %w", n.DisplayName(), err)
 	}
 	return p, nil
 }
@@ -197,7 +198,7 @@ func (m *Manager) GossipKeys() ([][]byte, error) {
 
 // Depart forgets a node that leaves by itself. Its tasks have gone with it.
 func (m *Manager) Depart(ctx context.Context, node string) error {
-	if err := m.turn(ctx); err != nil {
+	if err := m.write.Lock(ctx); err != nil {
 		return err
 	}
 	defer m.write.Unlock()
@@ -213,7 +214,7 @@ func (m *Manager) Depart(ctx context.Context, node string) error {
 			return err
 		}
 	}
-	if _, err := m.propose(ctx, []state.Change{{Delete: &state.Key{Table: state.TableNode, Name: node}}}); err != nil {
+	if _, err := m.write.Propose(ctx, []state.Change{{Delete: &state.Key{Table: state.TableNode, Name: node}}}); err != nil {
 		return err
 	}
 	m.log.Info("node left", "node", node)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/dhow-project/dhow/cluster/state"
+	"github.com/dhow-project/dhow/cluster/vault"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -34,9 +35,9 @@ func (m *Manager) Assignments(node string) []Assignment {
 			a.Service, a.Hash = sv.SpecOf(t.Version)
 		}
 		if a.Service != nil {
-			a.Auth = m.login(s, a.Service)
-			a.Secrets = m.contentsOf(snap, kindSecret, a.Service.Container.Secrets, func(key string) string { return s.Spec.Secrets[key].Name })
-			a.Configs = m.contentsOf(snap, kindConfig, a.Service.Container.Configs, func(key string) string { return s.Spec.Configs[key].Name })
+			a.Auth = m.vault.Login(s, a.Service)
+			a.Secrets = m.contentsOf(snap, vault.Secret, a.Service.Container.Secrets, func(key string) string { return s.Spec.Secrets[key].Name })
+			a.Configs = m.contentsOf(snap, vault.Config, a.Service.Container.Configs, func(key string) string { return s.Spec.Configs[key].Name })
 		}
 		out = append(out, a)
 	}
@@ -55,7 +56,7 @@ func (m *Manager) contentsOf(snap *state.Snapshot, kind string, refs []stack.Fil
 		if name == "" {
 			name = now(r.Source)
 		}
-		if data, ok := m.content(snap, kind, name, r.Sum); ok {
+		if data, ok := m.vault.Content(snap, kind, name, r.Sum); ok {
 			if data == nil {
 				data = []byte{}
 			}
@@ -72,7 +73,7 @@ func (m *Manager) Report(ctx context.Context, reports []TaskReport) error {
 		r.Status.Time = r.Status.Time.UTC().Round(0)
 		changes = append(changes, state.Change{Status: &state.Status{Task: r.Task, Status: r.Status}})
 	}
-	if _, err := m.propose(ctx, changes); err != nil {
+	if _, err := m.write.Propose(ctx, changes); err != nil {
 		return fmt.Errorf("report status: %w", err)
 	}
 	return nil

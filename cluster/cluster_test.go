@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/agent"
 	"github.com/dhow-project/dhow/stack"
@@ -79,7 +79,7 @@ func TestDependenciesGateStartAndStop(t *testing.T) {
 	var order []string
 	ctx, cancel := context.WithCancel(context.Background())
 	events := w.engine.Bus.Subscribe(ctx, time.Time{}, time.Time{})
-	must(t, w.m.RemoveStack(context.Background(), "shop", cluster.RemoveOptions{}))
+	must(t, w.m.RemoveStack(context.Background(), "shop", deploy.RemoveOptions{}))
 	w.until("the stack is gone", func(st stack.Status) bool { return st.Stack.Name == "" })
 	cancel()
 	for e := range events {
@@ -250,16 +250,16 @@ func TestWishesThatCannotBeMet(t *testing.T) {
 			t.Errorf("scale to %d: %v", n, err)
 		}
 		many := shop(svc("db", "db:1", 1), svc("web", "web:1", n))
-		if _, _, err := w.m.ApplyStack(context.Background(), many, plan.Options{}, false); !errors.Is(err, runtime.ErrInvalid) {
+		if _, _, err := w.m.Deploy(context.Background(), deploy.Request{Stack: many}); !errors.Is(err, runtime.ErrInvalid) {
 			t.Errorf("apply with %d replicas: %v", n, err)
 		}
-		if _, _, err := w.m.ApplyStack(context.Background(), s, plan.Options{Scale: map[string]int{"web": n}}, false); err == nil {
+		if _, _, err := w.m.Deploy(context.Background(), deploy.Request{Stack: s, Options: plan.Options{Scale: map[string]int{"web": n}}}); err == nil {
 			t.Errorf("apply --scale web=%d is not refused", n)
 		}
 	}
 	job := svc("job", "job:1", 20_000)
 	job.Mode, job.MaxConcurrent = stack.ReplicatedJob, 2
-	if _, _, err := w.m.ApplyStack(context.Background(), shop(job), plan.Options{}, true); err != nil {
+	if _, _, err := w.m.Deploy(context.Background(), deploy.Request{Stack: shop(job), DryRun: true}); err != nil {
 		t.Errorf("a job that has to complete often, two at once: %v", err)
 	}
 	if st := w.until("all run", ready); len(st.Tasks) != 3 {
@@ -275,7 +275,7 @@ func TestAWishTakenBackWaitsForNothing(t *testing.T) {
 	w.until("the image is pulled", func(st stack.Status) bool {
 		return strings.HasPrefix(service(st, "web").Message, "pulls ")
 	})
-	must(t, w.m.RemoveStack(context.Background(), "shop", cluster.RemoveOptions{}))
+	must(t, w.m.RemoveStack(context.Background(), "shop", deploy.RemoveOptions{}))
 	w.until("the stack is gone", func(st stack.Status) bool { return st.Stack.Name == "" })
 }
 
@@ -314,10 +314,10 @@ func TestErrorsAreTold(t *testing.T) {
 	}
 
 	ctx := context.Background()
-	if err := w.m.Control(ctx, "shop", stack.ActionStart, cluster.ControlOptions{Services: []string{"nope"}}); !errors.Is(err, runtime.ErrNotFound) {
+	if err := w.m.Control(ctx, "shop", stack.ActionStart, deploy.ControlOptions{Services: []string{"nope"}}); !errors.Is(err, runtime.ErrNotFound) {
 		t.Errorf("start of an unknown service: %v", err)
 	}
-	if err := w.m.RemoveStack(ctx, "nope", cluster.RemoveOptions{}); !errors.Is(err, runtime.ErrNotFound) {
+	if err := w.m.RemoveStack(ctx, "nope", deploy.RemoveOptions{}); !errors.Is(err, runtime.ErrNotFound) {
 		t.Errorf("removal of an unknown stack: %v", err)
 	}
 	if err := w.m.RemoveNetwork(ctx, "shop_default"); !errors.Is(err, runtime.ErrConflict) {

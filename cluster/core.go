@@ -6,9 +6,12 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/dhow-project/dhow/cluster/dispatch"
 	"github.com/dhow-project/dhow/cluster/state"
+	"github.com/dhow-project/dhow/cluster/view"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -23,11 +26,11 @@ func (c core) Assignments(node string) []stack.Assignment { return c.m.Assignmen
 func (c core) Verify(ctx context.Context) error           { return c.m.Verify(ctx) }
 
 // Topics fits dispatch.Core.
-func (c core) Topics(node string) []string { return c.m.Topics(node) }
+func (c core) Topics(node string) []string { return view.Topics(c.m.store.Snapshot(), node) }
 
 // Directory fits dispatch.Core.
 func (c core) Directory(topic string, keys []string) *stack.Directory {
-	return c.m.Directory(topic, keys)
+	return view.Directory(c.m.store.Snapshot(), topic, keys)
 }
 
 func (c core) Hello(ctx context.Context, node string, d dispatch.Description) error {
@@ -129,8 +132,8 @@ func (c core) Touched(since uint64) dispatch.Touched {
 			stacks = add(stacks, t.Stack)
 		}
 	}
-	out.Topics = c.topics(snap, list)
-	for _, name := range sortedKeys(stacks) {
+	out.Topics = view.ChangedKeys(snap, list)
+	for _, name := range slices.Sorted(maps.Keys(stacks)) {
 		for _, t := range snap.Tasks(name) {
 			if t.Node != "" {
 				out.Nodes[t.Node] = nil

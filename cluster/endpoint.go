@@ -12,6 +12,7 @@ import (
 
 	"github.com/dhow-project/dhow/cluster/address"
 	"github.com/dhow-project/dhow/cluster/state"
+	"github.com/dhow-project/dhow/cluster/view"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -21,7 +22,7 @@ import (
 // It may be repeated: who is in the network already keeps its addresses, unless
 // it names others.
 func (m *Manager) EnterNetwork(ctx context.Context, e stack.Endpoint) (stack.Endpoint, error) {
-	if err := m.turn(ctx); err != nil {
+	if err := m.write.Lock(ctx); err != nil {
 		return e, err
 	}
 	defer m.write.Unlock()
@@ -97,7 +98,7 @@ func (m *Manager) stay(old *state.Endpoint) {
 }
 
 func (m *Manager) enter(ctx context.Context, e stack.Endpoint, created int64) error {
-	_, err := m.propose(ctx, []state.Change{{Enter: &state.Endpoint{Endpoint: e, Created: created}}})
+	_, err := m.write.Propose(ctx, []state.Change{{Enter: &state.Endpoint{Endpoint: e, Created: created}}})
 	return err
 }
 
@@ -106,7 +107,7 @@ func mayEnter(n *state.Network, e *stack.Endpoint) error {
 	own, _, _ := strings.Cut(e.Service, "/")
 	own = cmp.Or(e.Stack, own)
 	switch {
-	case n.Name == stack.IngressNetwork && n.Network.Stack == "":
+	case view.IsIngress(n):
 		return fmt.Errorf("network %s is of published ports and takes no containers: %w", n.Name, runtime.ErrForbidden)
 	case n.Driver != "overlay" || n.Attachable || n.Network.Stack != "" && n.Network.Stack == own:
 		return nil
@@ -128,7 +129,7 @@ func holder(snap *state.Snapshot, id string) string {
 // LeaveNetwork takes a node's container out of a network; one that is not in it
 // is fine. The network may be gone.
 func (m *Manager) LeaveNetwork(ctx context.Context, node, id, network string) error {
-	if err := m.turn(ctx); err != nil {
+	if err := m.write.Lock(ctx); err != nil {
 		return err
 	}
 	defer m.write.Unlock()
@@ -140,7 +141,7 @@ func (m *Manager) LeaveNetwork(ctx context.Context, node, id, network string) er
 	if e == nil || e.Node != node {
 		return nil
 	}
-	_, err := m.propose(ctx, []state.Change{leave(e)})
+	_, err := m.write.Propose(ctx, []state.Change{leave(e)})
 	return err
 }
 
@@ -151,7 +152,7 @@ func leave(e *state.Endpoint) state.Change {
 // KeepEndpoints drops all endpoints of a node but those of the containers that
 // it still has.
 func (m *Manager) KeepEndpoints(ctx context.Context, node string, ids []string) error {
-	if err := m.turn(ctx); err != nil {
+	if err := m.write.Lock(ctx); err != nil {
 		return err
 	}
 	defer m.write.Unlock()
@@ -166,7 +167,7 @@ func (m *Manager) KeepEndpoints(ctx context.Context, node string, ids []string) 
 		}
 	}
 	for part := range slices.Chunk(changes, 1000) {
-		if _, err := m.propose(ctx, part); err != nil {
+		if _, err := m.write.Propose(ctx, part); err != nil {
 			return err
 		}
 	}

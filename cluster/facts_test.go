@@ -167,7 +167,7 @@ func TestStrangersDoNotStandInTheWay(t *testing.T) {
 	m := openManager(t)
 	a := admission(t, m, machine())
 	a.Token = identity.NewToken(strings.Repeat("0", 64))
-	m.write.Lock() // a command is under way
+	m.write.lockLocal() // a command is under way
 	defer m.write.Unlock()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -189,7 +189,7 @@ func TestStrangersDoNotStandInTheWay(t *testing.T) {
 // Whoever gives up does not wait for a command that the leader's disk holds up.
 func TestACommandThatIsGivenUpWaitsForNoOther(t *testing.T) {
 	m := openManager(t)
-	m.write.Lock() // the other one
+	m.write.lockLocal() // the other one
 	defer m.write.Unlock()
 	ctx, cancel := context.WithCancel(t.Context())
 	given := make(chan error, 1)
@@ -209,7 +209,7 @@ func TestWhatWorkersMayAsk(t *testing.T) {
 	m := openManager(t)
 	worker := machine()
 	worker.ID, worker.Role = "worker", stack.RoleWorker
-	if _, err := m.propose(t.Context(), []state.Change{{Node: &worker}}); err != nil {
+	if _, err := m.write.Propose(t.Context(), []state.Change{{Node: &worker}}); err != nil {
 		t.Fatal(err)
 	}
 	for label, may := range map[string]bool{"": true, "all": true, "none": false} {

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
-	"github.com/dhow-project/dhow/stack/plan"
 )
 
 // Secrets and configs are owned by the stack that made them, lent to those that
@@ -31,7 +31,7 @@ func TestOwnersOfSecretsAndConfigs(t *testing.T) {
 		}
 		refused := func(s stack.Stack, want error, text string) {
 			t.Helper()
-			_, _, err := w.m.ApplyStack(context.Background(), s, plan.Options{}, false)
+			_, _, err := w.m.Deploy(context.Background(), deploy.Request{Stack: s})
 			if !errors.Is(err, want) || err.Error() != text {
 				t.Errorf("%s: got %v, want %s", kind, err, text)
 			}

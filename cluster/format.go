@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/runtime"
@@ -74,11 +76,11 @@ func (m *Manager) followFormat(ctx context.Context) error {
 		if snap.Format() >= state.Format || commonFormat(snap.Nodes(), m.reachable(), m.formats.get) <= snap.Format() {
 			return false, nil
 		}
-		if err := m.turn(ctx); err != nil {
+		if err := m.write.Lock(ctx); err != nil {
 			return false, err
 		}
 		defer m.write.Unlock()
-		_, err := m.propose(ctx, m.raise(m.store.Snapshot()))
+		_, err := m.write.Propose(ctx, m.raise(m.store.Snapshot()))
 		return false, err
 	})
 }
@@ -101,4 +103,19 @@ func mayStore(snap *state.Snapshot, n *stack.Node, format int) error {
 		return fmt.Errorf("%s; install the version of the other managers on it, or let it be a worker (`dhow swarm join-token worker`): %w", why, runtime.ErrConflict)
 	}
 	return nil
+}
+
+// upgradeRecords adds what the state of an older release lacks: VNIs and virtual
+// ranges, node numbers and the ingress network. It logs what it cannot allocate.
+func (m *Manager) upgradeRecords(snap *state.Snapshot) ([]state.Change, error) {
+	c := snap.Cluster()
+	changes := m.networks.UpgradeNetworks(snap, c)
+	if c == nil || !c.Open {
+		return changes, nil
+	}
+	ingress, err := m.networks.EnsureIngress(snap, c, time.Now().UnixNano())
+	if err != nil {
+		m.log.Error("the ingress network cannot be made: published ports reach tasks of their own node only", "error", err)
+	}
+	return slices.Concat(changes, ingress, m.networks.UpgradeNodes(snap)), nil
 }

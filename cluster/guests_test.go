@@ -4,10 +4,9 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
-	"github.com/dhow-project/dhow/stack/plan"
 )
 
 // subnetted is the stack shop with its network in a subnet of the file's.
@@ -29,13 +28,13 @@ func TestANetworkWithGuestsIsNotMadeAgain(t *testing.T) {
 	_, err := w.m.EnterNetwork(t.Context(), box)
 	must(t, err)
 	before := network(t, w.m, "shop_default")
-	_, _, err = w.m.ApplyStack(t.Context(), subnetted("10.81.0.0/24", svc("web", "web:1", 1)), plan.Options{}, false)
+	_, _, err = w.m.Deploy(t.Context(), deploy.Request{Stack: subnetted("10.81.0.0/24", svc("web", "web:1", 1))})
 	refused(t, err, runtime.ErrConflict, "network shop_default is to be made again", "container box", "docker network disconnect")
 	if got := network(t, w.m, "shop_default"); got.ID != before.ID {
 		t.Errorf("it is another one: %+v", got)
 	}
 	must(t, w.m.LeaveNetwork(t.Context(), w.m.NodeID(), "c1", "shop_default"))
-	_, _, err = w.m.ApplyStack(t.Context(), subnetted("10.81.0.0/24", svc("web", "web:1", 1)), plan.Options{}, false)
+	_, _, err = w.m.Deploy(t.Context(), deploy.Request{Stack: subnetted("10.81.0.0/24", svc("web", "web:1", 1))})
 	must(t, err)
 	w.until("the other network", func(st stack.Status) bool {
 		return ready(st) && network(t, w.m, "shop_default").Subnets[0].CIDR == "10.81.0.0/24"
@@ -55,7 +54,7 @@ func TestANetworkWithGuestsOutlivesItsStack(t *testing.T) {
 	before := network(t, w.m, "shop_default")
 	down := func() {
 		t.Helper()
-		must(t, w.m.RemoveStack(t.Context(), "shop", cluster.RemoveOptions{}))
+		must(t, w.m.RemoveStack(t.Context(), "shop", deploy.RemoveOptions{}))
 		w.until("the stack is gone", func(stack.Status) bool {
 			_, err := w.m.Stack("shop")
 			return errors.Is(err, runtime.ErrNotFound)
@@ -71,7 +70,7 @@ func TestANetworkWithGuestsOutlivesItsStack(t *testing.T) {
 		t.Errorf("the same definition made another network: %+v", got)
 	}
 	down()
-	_, _, err := w.m.ApplyStack(t.Context(), subnetted("10.82.0.0/24", svc("web", "web:1", 1)), plan.Options{}, false)
+	_, _, err := w.m.Deploy(t.Context(), deploy.Request{Stack: subnetted("10.82.0.0/24", svc("web", "web:1", 1))})
 	refused(t, err, runtime.ErrConflict, "container box-c1")
 	must(t, w.m.KeepEndpoints(t.Context(), w.m.NodeID(), nil))
 	w.up(subnetted("10.82.0.0/24", svc("web", "web:1", 1)))

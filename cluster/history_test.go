@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 	"github.com/dhow-project/dhow/stack/plan"
@@ -97,7 +97,7 @@ func TestContentsAreSealedAndHaveVersions(t *testing.T) {
 	if p := w.up(guest("blog", "shop")); !p.Empty() {
 		t.Errorf("the guest has what is new already: %s", p)
 	}
-	if err := w.m.RemoveStack(t.Context(), "shop", cluster.RemoveOptions{}); !errors.Is(err, runtime.ErrConflict) || !strings.Contains(err.Error(), "secret shop_key is used by stack blog") {
+	if err := w.m.RemoveStack(t.Context(), "shop", deploy.RemoveOptions{}); !errors.Is(err, runtime.ErrConflict) || !strings.Contains(err.Error(), "secret shop_key is used by stack blog") {
 		t.Errorf("down of who lends a secret: %v", err)
 	}
 	w.stop()
@@ -151,14 +151,14 @@ func TestRollbackBringsBackImagesAndContents(t *testing.T) {
 	w.up(more)
 	w.ready("shop")
 
-	p, index, err := w.m.Rollback(ctx, "shop", cluster.RollbackOptions{To: 1, DryRun: true})
+	p, index, err := w.m.Rollback(ctx, "shop", deploy.RollbackOptions{To: 1, DryRun: true})
 	want := "secret key: update: content changed\nconfig conf: update: content changed\nservice extra: remove: not in the file any more\n" +
 		"service web: recreate: config conf changed; image web:2 -> web:1; secret key changed\n"
 	if err != nil || index != 0 || p.String() != want {
 		t.Errorf("dry run: %v, index %d:\n%s", err, index, p)
 	}
 	w.gets2("shop", "web.1", "two c2")
-	if _, _, err = w.m.Rollback(ctx, "shop", cluster.RollbackOptions{To: 1, Node: "one"}); err != nil {
+	if _, _, err = w.m.Rollback(ctx, "shop", deploy.RollbackOptions{To: 1, Node: "one"}); err != nil {
 		t.Fatal(err)
 	}
 	w.until("the old image runs alone", func(st stack.Status) bool {
@@ -174,7 +174,7 @@ func TestRollbackBringsBackImagesAndContents(t *testing.T) {
 		t.Errorf("history: %+v", revs)
 	}
 	for _, name := range []string{"nothing", "shop"} {
-		if _, _, err := w.m.Rollback(ctx, name, cluster.RollbackOptions{To: 9}); !errors.Is(err, runtime.ErrNotFound) {
+		if _, _, err := w.m.Rollback(ctx, name, deploy.RollbackOptions{To: 9}); !errors.Is(err, runtime.ErrNotFound) {
 			t.Errorf("%s back to 9: %v", name, err)
 		}
 	}
@@ -214,10 +214,10 @@ func TestHistoryKeepsTenAndContentsGoWithIt(t *testing.T) {
 	if err != nil || len(revs) != 10 || revs[0].Number != 13 || revs[9].Number != 4 {
 		t.Fatalf("%d revisions: %v", len(revs), err)
 	}
-	if _, _, err := w.m.Rollback(t.Context(), "shop", cluster.RollbackOptions{To: 3}); !errors.Is(err, runtime.ErrNotFound) {
+	if _, _, err := w.m.Rollback(t.Context(), "shop", deploy.RollbackOptions{To: 3}); !errors.Is(err, runtime.ErrNotFound) {
 		t.Errorf("back to what is not kept: %v", err)
 	}
-	if _, _, err := w.m.Rollback(t.Context(), "shop", cluster.RollbackOptions{To: 5}); err != nil {
+	if _, _, err := w.m.Rollback(t.Context(), "shop", deploy.RollbackOptions{To: 5}); err != nil {
 		t.Fatal(err)
 	}
 	w.ready("shop")
@@ -231,7 +231,7 @@ func TestHistoryKeepsTenAndContentsGoWithIt(t *testing.T) {
 	w.up(bare)
 	w.ready("shop")
 	w.gets("shop", " same")
-	if _, _, err := w.m.Rollback(t.Context(), "shop", cluster.RollbackOptions{To: 14}); err != nil {
+	if _, _, err := w.m.Rollback(t.Context(), "shop", deploy.RollbackOptions{To: 14}); err != nil {
 		t.Fatal(err)
 	}
 	w.ready("shop")
@@ -244,7 +244,7 @@ func TestNoRecreateKeepsTheContent(t *testing.T) {
 	w := newWorld(t)
 	w.up(filed("shop", "web:1", "one", "c"))
 	w.ready("shop")
-	if _, _, err := w.m.ApplyStack(t.Context(), filed("shop", "web:1", "two", "c"), plan.Options{NoRecreate: true}, false); err != nil {
+	if _, _, err := w.m.Deploy(t.Context(), deploy.Request{Stack: filed("shop", "web:1", "two", "c"), Options: plan.Options{NoRecreate: true}}); err != nil {
 		t.Fatal(err)
 	}
 	w.gets("shop", "one c")

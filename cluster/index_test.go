@@ -4,8 +4,8 @@ import (
 	"context"
 	"testing"
 
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/stack"
-	"github.com/dhow-project/dhow/stack/plan"
 )
 
 // Who waits for the state that an up led to must not wait for one that this
@@ -17,7 +17,7 @@ func TestIndexOfAnUpWithNothingToDo(t *testing.T) {
 	if _, err := w.m.CreateNetwork(ctx, stack.Network{Name: "other"}); err != nil {
 		t.Fatal(err)
 	}
-	p, index, err := w.m.ApplyStack(ctx, shop(svc("web", "web:1", 1)), plan.Options{}, false)
+	p, index, err := w.m.Deploy(ctx, deploy.Request{Stack: shop(svc("web", "web:1", 1))})
 	if err != nil || len(p.Steps) > 0 {
 		t.Fatalf("steps %v, error %v", p.Steps, err)
 	}

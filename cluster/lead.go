@@ -84,13 +84,13 @@ func (m *Manager) lead(ctx context.Context) error {
 	if err := m.bootstrap(ctx); err != nil {
 		return fmt.Errorf("begin to lead: %w", err)
 	}
-	if err := m.complete(ctx); err != nil {
+	if err := m.write.update(ctx, m.upgradeRecords); err != nil {
 		return fmt.Errorf("begin to lead: %w", err)
 	}
 	if err := m.unforce(ctx); err != nil {
 		return fmt.Errorf("begin to lead: %w", err)
 	}
-	if err := m.sealPlain(ctx); err != nil {
+	if err := m.write.update(ctx, m.vault.SealPlaintext); err != nil {
 		return fmt.Errorf("begin to lead: %w", err)
 	}
 	m.log.Info("this node leads", "node", m.node)
@@ -168,7 +168,7 @@ func (m *Manager) watchLife(ctx context.Context) error {
 }
 
 func (m *Manager) judge(ctx context.Context, v failureDetector) (time.Time, error) {
-	if err := m.turn(ctx); err != nil {
+	if err := m.write.Lock(ctx); err != nil {
 		return time.Time{}, err
 	}
 	defer m.write.Unlock()
@@ -182,7 +182,7 @@ func (m *Manager) judge(ctx context.Context, v failureDetector) (time.Time, erro
 		m.log.Warn("node has joined and never called: forgotten", "node", n.ID, "host", n.Hostname)
 		changes = append(changes, state.Change{Delete: &state.Key{Table: state.TableNode, Name: n.ID}})
 	}
-	if _, err := m.propose(ctx, changes); err != nil {
+	if _, err := m.write.Propose(ctx, changes); err != nil {
 		return again, err
 	}
 	for _, n := range down {

@@ -6,10 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
-	"github.com/dhow-project/dhow/stack/plan"
 )
 
 // A network that another stack uses stays as long as that stack is there, also
@@ -29,7 +28,7 @@ func TestALentNetworkStays(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	_, _, err := w.m.ApplyStack(ctx, shop(svc("web", "web:1", 1)), plan.Options{}, false)
+	_, _, err := w.m.Deploy(ctx, deploy.Request{Stack: shop(svc("web", "web:1", 1))})
 	refused("up without the network", err)
 	before := network(t, w.m, "shop_front")
 	w.gone("shop")
@@ -39,7 +38,7 @@ func TestALentNetworkStays(t *testing.T) {
 	if _, ok := w.m.Network("shop_default"); ok {
 		t.Error("a network that nobody uses outlives its stack")
 	}
-	refused("down again", w.m.RemoveStack(ctx, "shop", cluster.RemoveOptions{}))
+	refused("down again", w.m.RemoveStack(ctx, "shop", deploy.RemoveOptions{}))
 	w.up(owner) // takes it over
 	w.until("ready", ready)
 	if got := network(t, w.m, "shop_front"); got.ID != before.ID {
@@ -50,7 +49,7 @@ func TestALentNetworkStays(t *testing.T) {
 	if _, ok := w.m.Network("shop_front"); ok {
 		t.Error("the network outlives its last user")
 	}
-	if err := w.m.RemoveStack(ctx, "shop", cluster.RemoveOptions{}); !errors.Is(err, runtime.ErrNotFound) {
+	if err := w.m.RemoveStack(ctx, "shop", deploy.RemoveOptions{}); !errors.Is(err, runtime.ErrNotFound) {
 		t.Errorf("down of what is gone: %v", err)
 	}
 }
@@ -62,9 +61,9 @@ func TestALeftNetworkGoesWithTheNextDown(t *testing.T) {
 	_, err := w.m.EnterNetwork(t.Context(), stack.Endpoint{ID: "c1", Network: "shop_default", Node: w.m.NodeID(), Name: "box"})
 	must(t, err)
 	w.gone("shop")
-	refused(t, w.m.RemoveStack(t.Context(), "shop", cluster.RemoveOptions{}), runtime.ErrConflict, "container box")
+	refused(t, w.m.RemoveStack(t.Context(), "shop", deploy.RemoveOptions{}), runtime.ErrConflict, "container box")
 	must(t, w.m.LeaveNetwork(t.Context(), w.m.NodeID(), "c1", "shop_default"))
-	must(t, w.m.RemoveStack(t.Context(), "shop", cluster.RemoveOptions{}))
+	must(t, w.m.RemoveStack(t.Context(), "shop", deploy.RemoveOptions{}))
 	if _, ok := w.m.Network("shop_default"); ok {
 		t.Error("it is still there")
 	}
@@ -73,7 +72,7 @@ func TestALeftNetworkGoesWithTheNextDown(t *testing.T) {
 // gone takes a stack down and waits until it is.
 func (w *world) gone(name string) {
 	w.t.Helper()
-	must(w.t, w.m.RemoveStack(context.Background(), name, cluster.RemoveOptions{}))
+	must(w.t, w.m.RemoveStack(context.Background(), name, deploy.RemoveOptions{}))
 	w.until(name+" is gone", func(stack.Status) bool {
 		_, err := w.m.Stack(name)
 		return errors.Is(err, runtime.ErrNotFound)

@@ -45,28 +45,28 @@ func (m *Manager) inventoryChanged() <-chan struct{} {
 
 func (m *Manager) loopConfig(books *address.Books) loop.Config {
 	return loop.Config{
-		Store: m.store, Propose: m.propose, NewID: newID, Inventory: m.cfg.Inventory, LeaseEnded: m.leaseEnded, DrainGrace: m.cfg.DrainGrace,
+		Store: m.store, Propose: m.write.Propose, NewID: newID, Inventory: m.cfg.Inventory, LeaseEnded: m.leaseEnded, DrainGrace: m.cfg.DrainGrace,
 		Books: books,
 	}
 }
 
 // openBooks begins to keep who has which address.
 func (m *Manager) openBooks() *address.Books {
-	m.write.Lock()
+	m.write.lockLocal()
 	defer m.write.Unlock()
 	m.books = address.New()
 	return m.books
 }
 
 func (m *Manager) closeBooks() {
-	m.write.Lock()
+	m.write.lockLocal()
 	defer m.write.Unlock()
 	m.books = nil
 }
 
 // round keeps everybody else's commands away from what a round builds on.
 func (m *Manager) round(ctx context.Context, l *loop.Loop) (time.Time, error) {
-	if err := m.turn(ctx); err != nil {
+	if err := m.write.Lock(ctx); err != nil {
 		return time.Time{}, err
 	}
 	defer m.write.Unlock()

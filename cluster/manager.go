@@ -4,37 +4,36 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"path/filepath"
 	"time"
 
 	"github.com/dhow-project/dhow/cluster/address"
+	"github.com/dhow-project/dhow/cluster/allocate"
 	"github.com/dhow-project/dhow/cluster/consensus"
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/cluster/seal"
 	"github.com/dhow-project/dhow/cluster/state"
-	"github.com/dhow-project/dhow/internal/durable"
+	"github.com/dhow-project/dhow/cluster/vault"
 	"github.com/dhow-project/dhow/stack"
 )
 
 // Manager is one manager of the cluster.
 type Manager struct {
-	cfg   Config
-	log   *slog.Logger
-	node  string
-	store *state.Store
-	raft  *consensus.Log
+	*deploy.Deployer // all changes to stacks
 
-	logins   loginCache
-	contents contentCache
+	cfg      Config
+	log      *slog.Logger
+	node     string
+	store    *state.Store
+	raft     *consensus.Log
+	vault    *vault.Vault
+	networks allocate.Allocator
 	formats  formats
 	revised  revisedImages
 
-	// write is held from reading what a command builds on until it is applied,
-	// so that no two commands build on the same past: turn takes it. Reports do
-	// not need it: they write fields of their own.
-	write gate
-	books *address.Books // guarded by write; nil: this manager does not lead
+	write *writer
+	books *address.Books // guarded by write; nil unless this manager leads
 }
 
 // Open opens or bootstraps the replicated state. It returns when the state is
@@ -55,10 +54,12 @@ func Open(cfg Config) (*Manager, error) {
 		}
 		cfg.Seal, cfg.SealKeys = ring, ring.Export
 	}
-	m := &Manager{cfg: cfg, log: cfg.Log, node: id.Node, store: state.New(), write: make(gate, 1)}
-	if m.raft, err = consensus.Open(consensus.Config{Dir: dir, ID: id.Node, Store: m.store, Log: cfg.Log, Stream: cfg.Stream, Join: cfg.Join}); err != nil {
+	store := state.New()
+	raft, err := consensus.Open(consensus.Config{Dir: dir, ID: id.Node, Store: store, Log: cfg.Log, Stream: cfg.Stream, Join: cfg.Join})
+	if err != nil {
 		return nil, err
 	}
+	m := newManager(cfg, id.Node, store, raft)
 	if err := m.store.Snapshot().Known(); err != nil {
 		return nil, fmt.Errorf("open cluster state: %w", errors.Join(err, m.raft.Close()))
 	}
@@ -71,10 +72,26 @@ func Open(cfg Config) (*Manager, error) {
 	return m, nil
 }
 
+func newManager(cfg Config, node string, store *state.Store, raft *consensus.Log) *Manager {
+	m := &Manager{
+		cfg: cfg, log: cfg.Log, node: node, store: store, raft: raft,
+		vault:    vault.New(cfg.Seal, cfg.Log),
+		networks: allocate.Allocator{Subnets: cfg.Subnets, NewID: newHexID, Log: cfg.Log},
+		write:    &writer{store: store, raft: raft, held: make(chan struct{}, 1)},
+	}
+	m.Deployer = deploy.New(deploy.Config{
+		Node: node, Store: store, Writer: m.write, Vault: m.vault, Networks: m.networks, Log: cfg.Log,
+		Environment: deploy.Environment{
+			Host: cfg.Host, Ports: cfg.Ports, Images: cfg.Images, Resolver: cfg.Resolver, Volumes: cfg.Volumes, Inventory: cfg.Inventory,
+		},
+	})
+	return m
+}
+
 // bootstrap writes what the state lacks: the cluster's record, this node and
 // the network of containers that name none.
 func (m *Manager) bootstrap(ctx context.Context) error {
-	if err := m.turn(ctx); err != nil {
+	if err := m.write.Lock(ctx); err != nil {
 		return err
 	}
 	defer m.write.Unlock()
@@ -88,14 +105,14 @@ func (m *Manager) bootstrap(ctx context.Context) error {
 		changes = append(changes, state.Change{Node: n})
 	}
 	if snap.Network(DefaultNetwork) == nil && m.cfg.Subnets != nil {
-		n, err := m.resolve(snap, stack.Network{Name: DefaultNetwork, Driver: "bridge"}, now)
+		n, err := m.networks.Network(snap, stack.Network{Name: DefaultNetwork, Driver: "bridge"}, allocate.Used(snap), now)
 		if err != nil {
 			return err
 		}
 		changes = append(changes, state.Change{Network: n})
 	}
 	m.formats.set(m.node, state.Format)
-	_, err := m.propose(ctx, append(changes, m.raise(snap)...))
+	_, err := m.write.Propose(ctx, append(changes, m.raise(snap)...))
 	return err
 }
 
@@ -116,65 +133,6 @@ func (m *Manager) self(snap *state.Snapshot, now int64) *stack.Node {
 	}
 	return &n
 }
-
-// gate is a lock whose waiters may give up.
-type gate chan struct{}
-
-func (g gate) Lock()   { g <- struct{}{} }
-func (g gate) Unlock() { <-g }
-
-// turn takes write when the state here is all that a command may be built on:
-// a leader that has just been elected may not have applied yet what the one
-// before it has acknowledged, and a command whose client has gone may be on its
-// way still. Whoever got no error unlocks write.
-func (m *Manager) turn(ctx context.Context) error {
-	select {
-	case m.write <- struct{}{}:
-	case <-ctx.Done():
-		return fmt.Errorf("the command before this one is not stored yet, as the leader's disk or the other managers are slow: %w", ctx.Err())
-	}
-	if err := m.raft.Settle(ctx); err != nil {
-		m.write.Unlock()
-		return leadership(err)
-	}
-	return nil
-}
-
-// propose stores changes as one command and returns its index. Without changes it does nothing.
-func (m *Manager) propose(ctx context.Context, changes []state.Change) (uint64, error) {
-	if len(changes) == 0 {
-		return m.Index(), nil
-	}
-	index, err := m.raft.Apply(ctx, state.Command{Time: time.Now().UnixNano(), Changes: changes})
-	return index, leadership(err)
-}
-
-// leadership tells in this package's words that a command needs another leader.
-func leadership(err error) error {
-	switch {
-	case errors.Is(err, consensus.ErrOutcomeUnknown) && durable.Full(err):
-		return &fullError{err}
-	case errors.Is(err, consensus.ErrOutcomeUnknown):
-		return fmt.Errorf("%w: %w", ErrLeaderLost, err)
-	case errors.Is(err, consensus.ErrNotLeader):
-		return fmt.Errorf("%w: %w", ErrNotLeader, err)
-	}
-	return err
-}
-
-// fullError is an ErrLeaderLost whose cause a person can mend.
-type fullError struct{ err error }
-
-func (e *fullError) Error() string {
-	where := ""
-	var path *fs.PathError
-	if errors.As(e.err, &path) {
-		where = " of " + filepath.Dir(path.Path)
-	}
-	return fmt.Sprintf("the disk%s is full: free space there; %v", where, consensus.ErrOutcomeUnknown)
-}
-
-func (e *fullError) Unwrap() []error { return []error{ErrLeaderLost, e.err} }
 
 // Leading reports whether this manager leads, as far as it knows.
 func (m *Manager) Leading() bool { return m.raft.Leading() }

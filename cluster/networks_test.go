@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -96,7 +97,7 @@ func TestDirectoryOfANetwork(t *testing.T) {
 	db.Deploy.EndpointMode = "dnsrr"
 	w.up(shop(web, db))
 	w.until("ready", ready)
-	d := w.m.Directory("shop_default", nil)
+	d := w.m.Core().Directory("shop_default", nil)
 	if len(d.Endpoints) != 3 || len(d.Services) != 2 || len(d.Published) != 0 {
 		t.Fatalf("got %+v", d)
 	}
@@ -121,10 +122,10 @@ func TestDirectoryOfANetwork(t *testing.T) {
 			t.Errorf("%s is called %+v", want, e)
 		}
 	}
-	if got := w.m.Topics(w.m.NodeID()); !slices.Equal(got, []string{"shop_default"}) {
+	if got := w.m.Core().Topics(w.m.NodeID()); !slices.Equal(got, []string{"shop_default"}) {
 		t.Errorf("topics %q", got)
 	}
-	one := w.m.Directory("shop_default", []string{stack.EndpointKey(st.Tasks[0].ID), stack.EndpointKey("gone"), stack.ServiceKey("shop/web")})
+	one := w.m.Core().Directory("shop_default", []string{stack.EndpointKey(st.Tasks[0].ID), stack.EndpointKey("gone"), stack.ServiceKey("shop/web")})
 	if len(one.Endpoints) != 1 || len(one.Services) != 1 {
 		t.Errorf("by keys: %+v", one)
 	}
@@ -154,7 +155,7 @@ func TestTouchedTopics(t *testing.T) {
 			t.Errorf("%s is not among %q", task.ID, got.Topics)
 		}
 	}
-	if e := w.m.Directory("shop_default", nil).Endpoints[0]; e.Up || e.Ready || e.IPv4 == "" {
+	if e := w.m.Core().Directory("shop_default", nil).Endpoints[0]; e.Up || e.Ready || e.IPv4 == "" {
 		t.Errorf("a stopped task is %+v", e)
 	}
 }
@@ -220,19 +221,19 @@ func TestPortsAreTheClusters(t *testing.T) {
 	other := func(ports ...stack.Port) error {
 		s := shop(published("api", ports...))
 		s.Name, s.Networks = "other", map[string]stack.Network{"default": {Name: "other_default", Key: "default"}}
-		_, _, err := w.m.Deploy(t.Context(), cluster.Deployment{Stack: s, DryRun: true})
+		_, _, err := w.m.Deploy(t.Context(), deploy.Request{Stack: s, DryRun: true})
 		return err
 	}
 	must(t, other(stack.Port{HostPort: 8080, ContainerPort: 80})) // alone, they may take turns
-	if d := w.m.Directory("", nil); len(d.Published)+len(d.Endpoints) > 0 {
+	if d := w.m.Core().Directory("", nil); len(d.Published)+len(d.Endpoints) > 0 {
 		t.Errorf("alone: %+v", d)
 	}
 	w.open()
 	w.until("chosen", func(stack.Status) bool {
-		d := w.m.Directory("", nil)
+		d := w.m.Core().Directory("", nil)
 		return len(d.Published) == 1 && len(d.Published[0].Ports) == 2 && len(d.Endpoints) == 1
 	})
-	d := w.m.Directory("", nil)
+	d := w.m.Core().Directory("", nil)
 	if p := d.Published[0]; p.Service != "shop/web" || p.Ports[0].HostPort != 8080 || p.Ports[1].HostPort != 30000 || d.Endpoints[0].Network != "shop_default" || d.Endpoints[0].IPv4 == "" {
 		t.Errorf("got %+v", d)
 	}
@@ -275,11 +276,11 @@ func TestPublishedAddressesOfBothFamilies(t *testing.T) {
 	s.Services["web"] = web
 	w.up(s)
 	w.until("ready", ready)
-	list := w.m.Directory("", nil).Endpoints
+	list := w.m.Core().Directory("", nil).Endpoints
 	if len(list) != 1 {
 		t.Fatalf("endpoints %+v", list)
 	}
-	four, six := w.m.Directory("shop_default", nil).Endpoints[0], w.m.Directory("shop_both", nil).Endpoints[0]
+	four, six := w.m.Core().Directory("shop_default", nil).Endpoints[0], w.m.Core().Directory("shop_both", nil).Endpoints[0]
 	if e := list[0]; e.Network != "shop_default" || e.IPv4 != four.IPv4 || e.IPv6 == "" || e.IPv6 != six.IPv6 {
 		t.Errorf("got %+v; it has %s and %s", e, four.IPv4, six.IPv6)
 	}

@@ -102,7 +102,7 @@ func findNode(snap *state.Snapshot, ref, self string) (*stack.Node, error) {
 // UpdateNode makes spec what a person has decided about a node. Version is that
 // of the record which the decision builds on; 0: any.
 func (m *Manager) UpdateNode(ctx context.Context, ref string, version uint64, spec NodeSpec) error {
-	if err := m.turn(ctx); err != nil {
+	if err := m.write.Lock(ctx); err != nil {
 		return fmt.Errorf("node %s: %w", ref, err)
 	}
 	defer m.write.Unlock()
@@ -113,28 +113,28 @@ func (m *Manager) UpdateNode(ctx context.Context, ref string, version uint64, sp
 	}
 	n := *old
 	if version != 0 && version != n.Edits {
-		return fmt.Errorf("node %s: it was changed meanwhile, look again: %w", name(&n), runtime.ErrConflict)
+		return fmt.Errorf("node %s: it was changed meanwhile, look again: %w", n.DisplayName(), runtime.ErrConflict)
 	}
 	if err := checkSpec(spec); err != nil {
-		return fmt.Errorf("node %s: %w", name(&n), err)
+		return fmt.Errorf("node %s: %w", n.DisplayName(), err)
 	}
 	for key, value := range spec.Labels {
 		if before, ok := old.Labels[key]; ok && before == value {
 			continue // of a time when anything went
 		}
 		if err := stack.CheckNodeLabel(key, value); err != nil {
-			return fmt.Errorf("node %s: %w: %w", name(&n), err, runtime.ErrInvalid)
+			return fmt.Errorf("node %s: %w: %w", n.DisplayName(), err, runtime.ErrInvalid)
 		}
 	}
 	n.Labels, n.Availability, n.Role = maps.Clone(spec.Labels), spec.Availability, spec.Role
 	if n.Role != old.Role {
 		if err := cmp.Or(mayHaveRole(snap, &n), mayStore(snap, &n, m.formats.get(n.ID))); err != nil {
-			return fmt.Errorf("node %s: %w", name(&n), err)
+			return fmt.Errorf("node %s: %w", n.DisplayName(), err)
 		}
 	}
 	n.Edits++
-	if _, err := m.propose(ctx, []state.Change{{Node: &n}}); err != nil {
-		return fmt.Errorf("node %s: %w", name(&n), err)
+	if _, err := m.write.Propose(ctx, []state.Change{{Node: &n}}); err != nil {
+		return fmt.Errorf("node %s: %w", n.DisplayName(), err)
 	}
 	m.log.Info("node changed", "node", n.ID, "role", n.Role, "availability", n.Availability)
 	return nil
@@ -157,7 +157,9 @@ func mayHaveRole(snap *state.Snapshot, n *stack.Node) error {
 	for _, other := range snap.Nodes() {
 		if other.ID != n.ID && other.Role == stack.RoleManager {
 			managers++
-			up += count(!other.Down)
+			if !other.Down {
+				up++
+			}
 		}
 	}
 	switch {
@@ -177,7 +179,7 @@ func mayHaveRole(snap *state.Snapshot, n *stack.Node) error {
 // RemoveNode forgets a node; its certificate is refused from now on. One that
 // is up, or is a manager, goes only with force.
 func (m *Manager) RemoveNode(ctx context.Context, ref string, force bool) error {
-	if err := m.turn(ctx); err != nil {
+	if err := m.write.Lock(ctx); err != nil {
 		return fmt.Errorf("remove node %s: %w", ref, err)
 	}
 	defer m.write.Unlock()
@@ -187,21 +189,21 @@ func (m *Manager) RemoveNode(ctx context.Context, ref string, force bool) error 
 	case err != nil:
 		return err
 	case n.ID == m.node:
-		return fmt.Errorf("node %s is the one that decides now; leave the cluster on it, or ask another manager: %w", name(n), runtime.ErrConflict)
+		return fmt.Errorf("node %s is the one that decides now; leave the cluster on it, or ask another manager: %w", n.DisplayName(), runtime.ErrConflict)
 	case n.Role == stack.RoleManager && !force:
-		return fmt.Errorf("node %s is a manager; demote it first, or use force: %w", name(n), runtime.ErrConflict)
+		return fmt.Errorf("node %s is a manager; demote it first, or use force: %w", n.DisplayName(), runtime.ErrConflict)
 	case !n.Down && !force:
-		return fmt.Errorf("node %s is up; `dhow swarm leave` on it, or use force: %w", name(n), runtime.ErrConflict)
+		return fmt.Errorf("node %s is up; `dhow swarm leave` on it, or use force: %w", n.DisplayName(), runtime.ErrConflict)
 	}
 	if n.Role == stack.RoleManager {
 		w := *n
 		w.Role = stack.RoleWorker
 		if err := mayHaveRole(snap, &w); err != nil {
-			return fmt.Errorf("node %s: %w", name(n), err)
+			return fmt.Errorf("node %s: %w", n.DisplayName(), err)
 		}
 	}
-	if _, err := m.propose(ctx, []state.Change{{Delete: &state.Key{Table: state.TableNode, Name: n.ID}}}); err != nil {
-		return fmt.Errorf("remove node %s: %w", name(n), err)
+	if _, err := m.write.Propose(ctx, []state.Change{{Delete: &state.Key{Table: state.TableNode, Name: n.ID}}}); err != nil {
+		return fmt.Errorf("remove node %s: %w", n.DisplayName(), err)
 	}
 	m.log.Info("node removed", "node", n.ID, "force", force)
 	return nil
@@ -215,7 +217,7 @@ func (m *Manager) Hello(ctx context.Context, facts stack.Node) error {
 	if err := facts.CheckFacts(); err != nil {
 		return fmt.Errorf("node %s: what it says of itself: %w: %w", facts.ID, err, runtime.ErrInvalid)
 	}
-	if err := m.turn(ctx); err != nil {
+	if err := m.write.Lock(ctx); err != nil {
 		return fmt.Errorf("node %s: %w", facts.ID, err)
 	}
 	defer m.write.Unlock()
@@ -234,11 +236,11 @@ func (m *Manager) Hello(ctx context.Context, facts stack.Node) error {
 	if why := lags(snap, &n, m.formats.get(n.ID)); why != "" && n.Role == stack.RoleManager {
 		m.log.Warn("manager with an old program", "node", n.ID, "host", n.Hostname, "why", why)
 	}
-	changes := m.moveIngress(snap, &n)
+	changes := m.networks.MoveIngress(snap, &n)
 	if !sameNode(old, &n) {
 		changes = append(changes, state.Change{Node: &n})
 	}
-	_, err := m.propose(ctx, append(changes, m.raise(snap)...))
+	_, err := m.write.Propose(ctx, append(changes, m.raise(snap)...))
 	return err
 }
 
@@ -249,12 +251,4 @@ func withFacts(n, facts stack.Node) stack.Node {
 	n.Addr, n.Gossip, n.Issuer = facts.Addr, facts.Gossip, facts.Issuer
 	n.DataAddr, n.MTU, n.Ranges, n.Addrs, n.Problems = facts.DataAddr, facts.MTU, facts.Ranges, facts.Addrs, facts.Problems
 	return n
-}
-
-// name is what a person calls a node.
-func name(n *stack.Node) string {
-	if n.Hostname != "" {
-		return n.Hostname
-	}
-	return n.ID
 }

@@ -10,18 +10,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dhow-project/dhow/cluster/allocate"
 	"github.com/dhow-project/dhow/cluster/identity"
 	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
-
-// Sealer keeps what is confidential readable for managers alone. about binds
-// the sealed bytes to what they are: they open under the same words only.
-type Sealer interface {
-	Seal(plain []byte, about string) ([]byte, error)
-	Open(sealed []byte, about string) ([]byte, error)
-}
 
 // What sealed bytes of the cluster's record are about.
 const (
@@ -44,7 +38,7 @@ func (m *Manager) open() (*state.Cluster, error) {
 // tokens and the keys of the gossip, unless they exist, and stores where this
 // node can be reached.
 func (m *Manager) OpenCluster(ctx context.Context, self stack.Node, set Settings) error {
-	if err := m.turn(ctx); err != nil {
+	if err := m.write.Lock(ctx); err != nil {
 		return err
 	}
 	defer m.write.Unlock()
@@ -64,7 +58,7 @@ func (m *Manager) OpenCluster(ctx context.Context, self stack.Node, set Settings
 		c.Open, c.Settings = true, set
 		c.Version++
 		c.Updated = time.Now().UnixNano()
-		mesh, err := m.ingress(snap, &c)
+		mesh, err := m.networks.EnsureIngress(snap, &c, c.Updated)
 		if err != nil {
 			return err
 		}
@@ -72,11 +66,11 @@ func (m *Manager) OpenCluster(ctx context.Context, self stack.Node, set Settings
 	}
 	if n.Number == 0 {
 		var err error
-		if n.Number, err = pickNumber(snap.Cluster(), snap.Nodes(), meshOf(snap)); err != nil {
+		if n.Number, err = allocate.NodeNumber(snap); err != nil {
 			return err
 		}
 	}
-	_, err := m.propose(ctx, changes)
+	_, err := m.write.Propose(ctx, changes)
 	return err
 }
 
@@ -134,7 +128,9 @@ func (m *Manager) Swarm(context.Context) (Swarm, error) {
 	}
 	out := Swarm{ID: c.ID, Created: c.Created, Updated: c.Updated, Version: c.Version, Settings: c.Settings, Roots: c.CA.Roots}
 	for _, n := range m.store.Snapshot().Nodes() {
-		out.RotationLeft += count(n.Issuer != c.CA.Digest)
+		if n.Issuer != c.CA.Digest {
+			out.RotationLeft++
+		}
 	}
 	out.Rotating = len(c.CA.Cross) > 0
 	if block, _ := pem.Decode(c.CA.Cert); block != nil {
@@ -181,9 +177,9 @@ func checkSettings(set Settings) error {
 		return fmt.Errorf("certificate expiry %s: at least %s: %w", set.CertExpiry, MinCertExpiry, runtime.ErrInvalid)
 	case !slices.Contains([]string{"", "all", "none"}, set.Labels[WorkerRequests]):
 		return fmt.Errorf("label %s=%s: use all or none: %w", WorkerRequests, set.Labels[WorkerRequests], runtime.ErrInvalid)
-	case set.VNIFirst < 0 || set.VNILast < 0 || set.VNIFirst > MaxVNI || set.VNILast > MaxVNI || set.VNILast != 0 && set.VNILast < max(set.VNIFirst, 1) ||
+	case set.VNIFirst < 0 || set.VNILast < 0 || set.VNIFirst > allocate.MaxVNI || set.VNILast > allocate.MaxVNI || set.VNILast != 0 && set.VNILast < max(set.VNIFirst, 1) ||
 		set.VNILast != 0 && set.VNIFirst == 0 && set.VNILast < state.DefaultVNIFirst:
-		return fmt.Errorf("identifiers of networks %d to %d: use 1 to %d: %w", set.VNIFirst, set.VNILast, MaxVNI, runtime.ErrInvalid)
+		return fmt.Errorf("identifiers of networks %d to %d: use 1 to %d: %w", set.VNIFirst, set.VNILast, allocate.MaxVNI, runtime.ErrInvalid)
 	case set.CertExpiry > stack.MaxDuration:
 		return fmt.Errorf("certificate expiry %s: at most %s: %w", set.CertExpiry, stack.MaxDuration, runtime.ErrInvalid)
 	case set.TaskHistory > maxTaskHistory:
@@ -217,7 +213,7 @@ func (m *Manager) RotateCA(ctx context.Context, opt RotateCA) error {
 
 // changeCluster stores a change of the cluster's record.
 func (m *Manager) changeCluster(ctx context.Context, version uint64, change func(*state.Cluster) error) error {
-	if err := m.turn(ctx); err != nil {
+	if err := m.write.Lock(ctx); err != nil {
 		return err
 	}
 	defer m.write.Unlock()
@@ -234,7 +230,7 @@ func (m *Manager) changeCluster(ctx context.Context, version uint64, change func
 	}
 	c.Version++
 	c.Updated = time.Now().UnixNano()
-	_, err = m.propose(ctx, []state.Change{{Cluster: &c}})
+	_, err = m.write.Propose(ctx, []state.Change{{Cluster: &c}})
 	return err
 }
 

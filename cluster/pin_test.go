@@ -13,7 +13,9 @@ import (
 	"testing"
 
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/cluster/seal"
+	"github.com/dhow-project/dhow/cluster/vault"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 	"github.com/dhow-project/dhow/stack/plan"
@@ -49,7 +51,7 @@ func (e *elsewhere) take() []string {
 }
 
 // pinWorld is a manager that nothing runs.
-func pinWorld(t *testing.T, images cluster.Images, resolver cluster.Resolver) (*cluster.Manager, string) {
+func pinWorld(t *testing.T, images deploy.Images, resolver deploy.Resolver) (*cluster.Manager, string) {
 	t.Helper()
 	dir := t.TempDir()
 	ring, err := seal.Open(filepath.Join(dir, "keys"))
@@ -64,7 +66,7 @@ func pinWorld(t *testing.T, images cluster.Images, resolver cluster.Resolver) (*
 	return m, dir
 }
 
-func deploy(t *testing.T, m *cluster.Manager, d cluster.Deployment) *plan.Plan {
+func mustDeploy(t *testing.T, m *cluster.Manager, d deploy.Request) *plan.Plan {
 	t.Helper()
 	p, _, err := m.Deploy(t.Context(), d)
 	if err != nil {
@@ -89,9 +91,9 @@ func TestPinsOfADeployment(t *testing.T) {
 	never, always := svc("never", "never:1", 1), svc("always", "always:1", 1)
 	never.Container.Pull, always.Container.Pull = "never", "always"
 	s := shop(svc("origin", "origin:1", 1), svc("local", "local:1", 1), svc("far", "far:1", 1), svc("far2", "far:1", 1), svc("gone", "gone:1", 1), never, always)
-	d := cluster.Deployment{Stack: s, Pins: map[string]stack.Pin{"origin": {Digest: "sha256:o", ImageID: "sha256:i", Platforms: []string{"linux/amd64"}}},
-		Logins: cluster.Logins{"docker.io": {Username: "ann"}}}
-	p := deploy(t, m, d)
+	d := deploy.Request{Stack: s, Pins: map[string]stack.Pin{"origin": {Digest: "sha256:o", ImageID: "sha256:i", Platforms: []string{"linux/amd64"}}},
+		Logins: vault.Logins{"docker.io": {Username: "ann"}}}
+	p := mustDeploy(t, m, d)
 	for service, want := range map[string]stack.Pin{
 		"origin": {Digest: "sha256:o", ImageID: "sha256:i", Platforms: []string{"linux/amd64"}}, "local": {ImageID: "sha256:local"},
 		"far": {Digest: "sha256:far"}, "far2": {Digest: "sha256:far"}, "always": {Digest: "sha256:always"}, "gone": {}, "never": {},
@@ -114,13 +116,13 @@ func TestPinsOfADeployment(t *testing.T) {
 		"same": d.Pins, "other form": {"origin": {Digest: "sha256:other", ImageID: "sha256:i"}}, "nothing": {},
 	} {
 		d.Pins = pins
-		if p := deploy(t, m, d); !p.Empty() || len(far.take()) > 0 {
+		if p := mustDeploy(t, m, d); !p.Empty() || len(far.take()) > 0 {
 			t.Errorf("%s: %s", name, p)
 		}
 	}
 	// A newer image of the node that deploys is a change, of that service alone.
 	d.Pins = map[string]stack.Pin{"origin": {Digest: "sha256:new", ImageID: "sha256:newer"}}
-	if p := deploy(t, m, d); len(p.Steps) != 1 || p.Steps[0].Name != "origin" || !strings.Contains(p.Steps[0].Cause, "image origin:1 is now newer, was i") {
+	if p := mustDeploy(t, m, d); len(p.Steps) != 1 || p.Steps[0].Name != "origin" || !strings.Contains(p.Steps[0].Cause, "image origin:1 is now newer, was i") {
 		t.Errorf("newer image: %s", p)
 	}
 	// Another reference is looked for again.
@@ -128,7 +130,7 @@ func TestPinsOfADeployment(t *testing.T) {
 	sv.Container.Image = "far:2"
 	s.Services["far"] = sv
 	far.pins["far:2"] = stack.Pin{Digest: "sha256:far2"}
-	if p := deploy(t, m, d); len(p.Steps) != 1 || pinOf(t, m, "far").Digest != "sha256:far2" {
+	if p := mustDeploy(t, m, d); len(p.Steps) != 1 || pinOf(t, m, "far").Digest != "sha256:far2" {
 		t.Errorf("other reference: %s, %+v", p, pinOf(t, m, "far"))
 	}
 }
@@ -137,9 +139,9 @@ func TestPinsOfADeployment(t *testing.T) {
 func TestLoginsOfADeployment(t *testing.T) {
 	m, dir := pinWorld(t, nil, nil)
 	a, b := svc("a", "one.example/a:1", 1), svc("b", "two.example/b:1", 1)
-	d := cluster.Deployment{Stack: shop(a, b, svc("hub", "redis", 1)), Pins: map[string]stack.Pin{},
-		Logins: cluster.Logins{"one.example": {Username: "ann", Password: "hunter2-first"}, "unused.example": {Username: "x", Password: "hunter2-unused"}}}
-	deploy(t, m, d)
+	d := deploy.Request{Stack: shop(a, b, svc("hub", "redis", 1)), Pins: map[string]stack.Pin{},
+		Logins: vault.Logins{"one.example": {Username: "ann", Password: "hunter2-first"}, "unused.example": {Username: "x", Password: "hunter2-unused"}}}
+	mustDeploy(t, m, d)
 	auth := func() map[string]string {
 		t.Helper()
 		ctx, cancel := context.WithCancel(t.Context())
@@ -169,17 +171,17 @@ func TestLoginsOfADeployment(t *testing.T) {
 		t.Errorf("logins %v", got)
 	}
 	// The next deployment renews what it brings, keeps what it does not; with the same nothing is written.
-	d.Logins = cluster.Logins{"two.example": {IdentityToken: "t", Username: "bob", Password: "hunter2-b"}}
-	deploy(t, m, d)
-	d.Logins = cluster.Logins{"one.example": {Username: "ann", Password: "hunter2-second"}}
-	if p := deploy(t, m, d); !p.Empty() {
+	d.Logins = vault.Logins{"two.example": {IdentityToken: "t", Username: "bob", Password: "hunter2-b"}}
+	mustDeploy(t, m, d)
+	d.Logins = vault.Logins{"one.example": {Username: "ann", Password: "hunter2-second"}}
+	if p := mustDeploy(t, m, d); !p.Empty() {
 		t.Errorf("a login is no change: %s", p)
 	}
 	if got := auth(); got["a"] != "ann:hunter2-second" || got["b"] != "bob:hunter2-b" {
 		t.Errorf("logins %v", got)
 	}
 	before := m.Index()
-	deploy(t, m, d)
+	mustDeploy(t, m, d)
 	if m.Index() != before {
 		t.Error("the same logins were written again")
 	}
@@ -204,9 +206,9 @@ func TestLoginsOfADeployment(t *testing.T) {
 	// Without a service of that registry the login goes.
 	delete(d.Stack.Services, "b")
 	d.Logins, d.Options.RemoveOrphans = nil, true
-	deploy(t, m, d)
+	mustDeploy(t, m, d)
 	d.Stack.Services["b"] = b
-	deploy(t, m, d)
+	mustDeploy(t, m, d)
 	if got := auth(); got["a"] != "ann:hunter2-second" || got["b"] != "" {
 		t.Errorf("logins %v", got)
 	}

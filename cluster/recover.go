@@ -46,7 +46,7 @@ func (m *Manager) unforce(ctx context.Context) error {
 			changes = append(changes, state.Change{Node: &w})
 		}
 	}
-	if _, err := m.propose(ctx, changes); err != nil {
+	if _, err := m.write.Propose(ctx, changes); err != nil {
 		return err
 	}
 	m.log.Warn("this manager goes on alone", "demoted", len(changes))

@@ -10,6 +10,7 @@ import (
 	"github.com/dhow-project/dhow/cluster/consensus"
 	"github.com/dhow-project/dhow/cluster/seal"
 	"github.com/dhow-project/dhow/cluster/state"
+	"github.com/dhow-project/dhow/cluster/vault"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -19,7 +20,7 @@ import (
 // of the archive that has a namesake here is taken for it; what is sealed is
 // sealed anew with this cluster's keys.
 func (m *Manager) RestoreSnapshot(ctx context.Context, r io.Reader) error {
-	if err := m.turn(ctx); err != nil {
+	if err := m.write.Lock(ctx); err != nil {
 		return fmt.Errorf("restore snapshot: %w", err)
 	}
 	defer m.write.Unlock()
@@ -52,7 +53,7 @@ func (m *Manager) RestoreSnapshot(ctx context.Context, r io.Reader) error {
 // transplant makes the state of an archive that of this cluster.
 type transplant struct {
 	now, then *state.Snapshot
-	seal      Sealer
+	seal      vault.Sealer
 	keys      *seal.Ring // of the archive
 	twins     map[string]string
 }
@@ -125,7 +126,7 @@ func (t *transplant) cluster() ([]state.Change, error) {
 		c.Settings = then.Settings
 		c.Settings.DataPathPort = port
 		if len(then.SumKey) > 0 { // the sums of the contents are of it
-			key, err := t.again(then.SumKey, aboutSums)
+			key, err := t.again(then.SumKey, vault.AboutSums)
 			if err != nil {
 				return nil, err
 			}
@@ -148,7 +149,7 @@ func (t *transplant) stacks() (out []state.Change, err error) {
 			c.Spec.Home = twin
 		}
 		if len(c.Logins) > 0 {
-			if c.Logins, err = t.again(c.Logins, aboutLogins(c.Name)); err != nil {
+			if c.Logins, err = t.again(c.Logins, vault.AboutLogins(c.Name)); err != nil {
 				return nil, err
 			}
 		}
@@ -161,14 +162,14 @@ func (t *transplant) stacks() (out []state.Change, err error) {
 func (t *transplant) contents() (out []state.Change, err error) {
 	for _, s := range t.then.Secrets() {
 		c := *s
-		if c.Versions, err = t.versions(kindSecret, s.Versions); err != nil {
+		if c.Versions, err = t.versions(vault.Secret, s.Versions); err != nil {
 			return nil, err
 		}
 		out = append(out, state.Change{Secret: &c})
 	}
 	for _, s := range t.then.Configs() {
 		c := *s
-		if c.Versions, err = t.versions(kindConfig, s.Versions); err != nil {
+		if c.Versions, err = t.versions(vault.Config, s.Versions); err != nil {
 			return nil, err
 		}
 		out = append(out, state.Change{Config: &c})
@@ -178,7 +179,7 @@ func (t *transplant) contents() (out []state.Change, err error) {
 
 func (t *transplant) versions(kind string, list []state.Content) (out []state.Content, err error) {
 	for _, v := range list {
-		if v.Sealed, err = t.again(v.Sealed, aboutContent(kind, v.Sum)); err != nil {
+		if v.Sealed, err = t.again(v.Sealed, vault.AboutContent(kind, v.Sum)); err != nil {
 			return nil, err
 		}
 		out = append(out, v)

@@ -26,7 +26,7 @@ func (m *Manager) VolumeNode(name string) string {
 // runs on this node from now on. A volume that lies on another node that is up
 // stays the one: that is runtime.ErrConflict when this one was made beside it.
 func (m *Manager) BindVolume(ctx context.Context, name, node string, made bool) error {
-	if err := m.turn(ctx); err != nil {
+	if err := m.write.Lock(ctx); err != nil {
 		return fmt.Errorf("bind volume %s: %w", name, err)
 	}
 	defer m.write.Unlock()
@@ -52,7 +52,7 @@ func (m *Manager) BindVolume(ctx context.Context, name, node string, made bool) 
 	}
 	next.Labels[restoredLabel] = holdersBefore(next.Labels[restoredLabel], next.Node, node)
 	next.Node, next.Created = node, time.Now().UnixNano()
-	if _, err := m.propose(ctx, []state.Change{{Volume: &next}}); err != nil {
+	if _, err := m.write.Propose(ctx, []state.Change{{Volume: &next}}); err != nil {
 		return fmt.Errorf("bind volume %s: %w", name, err)
 	}
 	m.log.Info("volume has its content from a backup or an archive, and belongs to this node now", "volume", name, "node", node, "before", next.Labels[restoredLabel])
@@ -63,7 +63,7 @@ func (m *Manager) BindVolume(ctx context.Context, name, node string, made bool) 
 // task: services that use it run on this node then, and wait for it when it is
 // down. One that is bound to another node is runtime.ErrConflict.
 func (m *Manager) ClaimVolume(ctx context.Context, name, node string) error {
-	if err := m.turn(ctx); err != nil {
+	if err := m.write.Lock(ctx); err != nil {
 		return fmt.Errorf("claim volume %s: %w", name, err)
 	}
 	defer m.write.Unlock()
@@ -76,7 +76,7 @@ func (m *Manager) ClaimVolume(ctx context.Context, name, node string) error {
 	case snap.Node(node) == nil:
 		return fmt.Errorf("claim volume %s: node %s: %w", name, node, runtime.ErrNotFound)
 	}
-	if _, err := m.propose(ctx, []state.Change{{Volume: &state.Volume{Name: name, Node: node, Created: time.Now().UnixNano()}}}); err != nil {
+	if _, err := m.write.Propose(ctx, []state.Change{{Volume: &state.Volume{Name: name, Node: node, Created: time.Now().UnixNano()}}}); err != nil {
 		return fmt.Errorf("claim volume %s: %w", name, err)
 	}
 	return nil
@@ -162,14 +162,14 @@ func restored(snap *state.Snapshot) (out []dispatch.Restored) {
 // ForgetVolume drops what is known of a volume's node: the volume was removed,
 // or its node will not come back. The next task that uses it binds it anew.
 func (m *Manager) ForgetVolume(ctx context.Context, name string) error {
-	if err := m.turn(ctx); err != nil {
+	if err := m.write.Lock(ctx); err != nil {
 		return fmt.Errorf("forget volume %s: %w", name, err)
 	}
 	defer m.write.Unlock()
 	if m.store.Snapshot().Volume(name) == nil {
 		return nil
 	}
-	if _, err := m.propose(ctx, []state.Change{{Delete: &state.Key{Table: state.TableVolume, Name: name}}}); err != nil {
+	if _, err := m.write.Propose(ctx, []state.Change{{Delete: &state.Key{Table: state.TableVolume, Name: name}}}); err != nil {
 		return fmt.Errorf("forget volume %s: %w", name, err)
 	}
 	m.log.Info("volume is nowhere any more", "volume", name)

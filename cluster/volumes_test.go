@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
-	"github.com/dhow-project/dhow/stack/plan"
 )
 
 var errDisk = errors.New("disk is gone")
@@ -29,7 +29,7 @@ func TestAnUnreadableListOfVolumesIsAnError(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	if _, _, err := m.ApplyStack(context.Background(), stack.Stack{Name: "shop"}, plan.Options{}, true); !errors.Is(err, errDisk) {
+	if _, _, err := m.Deploy(context.Background(), deploy.Request{Stack: stack.Stack{Name: "shop"}, DryRun: true}); !errors.Is(err, errDisk) {
 		t.Errorf("apply: %v, want %v", err, errDisk)
 	}
 }

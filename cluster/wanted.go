@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/dhow-project/dhow/cluster/state"
+	"github.com/dhow-project/dhow/cluster/view"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -144,7 +145,7 @@ func (r *revisedImages) each(snap *state.Snapshot, f func(StackImage)) error {
 			id := revisionID{rev.Stack, rev.Number, rev.Time}
 			list, known := r.seen[id]
 			if !known {
-				def, err := unpack(rev.Definition)
+				def, err := view.Unpack(rev.Definition)
 				if err != nil {
 					return fmt.Errorf("revision %d of stack %s: %w", rev.Number, rev.Stack, err)
 				}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/dhow-project/dhow/cluster/state"
+	"github.com/dhow-project/dhow/stack"
 )
 
 // Images of the current definition and of kept revisions are wanted, by their
@@ -19,7 +20,9 @@ func TestImagesWanted(t *testing.T) {
 		w.up(shop(svc("web", "app:1", 1)))
 		images[fmt.Sprint(i)] = []string{id(i), "app:1"}
 	}
-	w.ready("shop")
+	// The images of earlier versions stay wanted until the update has completed,
+	// which is recorded some time after the service is ready.
+	w.until("updated", func(st stack.Status) bool { return ready(st) && !service(st, "web").Update.Active() })
 	got, err := w.m.ImagesWanted(t.Context(), images)
 	must(t, err)
 	for i := range deployments {

@@ -21,7 +21,7 @@ func TestTheDeathOfANodeIsNews(t *testing.T) {
 	}
 	change := func(changes ...state.Change) {
 		t.Helper()
-		if _, err := m.propose(t.Context(), changes); err != nil {
+		if _, err := m.write.Propose(t.Context(), changes); err != nil {
 			t.Fatal(err)
 		}
 	}

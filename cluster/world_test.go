@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/allocate"
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/agent"
 	"github.com/dhow-project/dhow/runtime/runtimetest"
@@ -72,9 +74,9 @@ func (volumes) Discard(context.Context, string) error      { return nil }
 // picker gives 10.N.0.0/16 in turn.
 type picker struct{}
 
-func (p picker) Pick(want stack.Network, beside cluster.Beside) (cluster.Picked, error) {
+func (p picker) Pick(want stack.Network, beside allocate.Constraints) (allocate.Ranges, error) {
 	if len(want.Subnets) > 0 {
-		return cluster.Picked{Subnets: want.Subnets}, nil
+		return allocate.Ranges{Subnets: want.Subnets}, nil
 	}
 	for i := range 256 {
 		p := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(i)}), 16)
@@ -85,13 +87,13 @@ func (p picker) Pick(want stack.Network, beside cluster.Beside) (cluster.Picked,
 			}
 		}
 		if free {
-			return cluster.Picked{
+			return allocate.Ranges{
 				Subnets: []stack.Subnet{{CIDR: p.String(), Gateway: p.Addr().Next().String()}},
 				Virtual: []string{fmt.Sprintf("10.255.%d.0/24", i)},
 			}, nil
 		}
 	}
-	return cluster.Picked{}, errors.New("no free subnet")
+	return allocate.Ranges{}, errors.New("no free subnet")
 }
 
 // source counts the agent's commands.
@@ -148,7 +150,7 @@ func (w *world) up(s stack.Stack, opts ...plan.Options) *plan.Plan {
 	if len(opts) > 0 {
 		opt = opts[0]
 	}
-	p, _, err := w.m.ApplyStack(context.Background(), s, opt, false)
+	p, _, err := w.m.Deploy(context.Background(), deploy.Request{Stack: s, Options: opt})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -157,7 +159,7 @@ func (w *world) up(s stack.Stack, opts ...plan.Options) *plan.Plan {
 
 func (w *world) control(act stack.Action, services ...string) {
 	w.t.Helper()
-	if err := w.m.Control(context.Background(), "shop", act, cluster.ControlOptions{Services: services}); err != nil {
+	if err := w.m.Control(context.Background(), "shop", act, deploy.ControlOptions{Services: services}); err != nil {
 		w.t.Fatal(err)
 	}
 }

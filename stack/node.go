@@ -1,5 +1,7 @@
 package stack
 
+import "cmp"
+
 // Node is one machine of the cluster. Managers write all fields.
 type Node struct {
 	ID           string            `json:"id"`
@@ -33,6 +35,9 @@ type Node struct {
 	Addrs    []string `json:"addrs,omitempty"`    // IP addresses of its own, by which others may see it, without those of its containers' bridges
 	Problems []string `json:"problems,omitempty"` // what stands in the way of its containers' traffic
 }
+
+// DisplayName returns the name for messages: the host name, or else the ID.
+func (n *Node) DisplayName() string { return cmp.Or(n.Hostname, n.ID) }
 
 // Role of a node.
 type Role string

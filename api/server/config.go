@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 	"github.com/dhow-project/dhow/stack/plan"
@@ -25,8 +25,8 @@ type Config struct {
 	Backups  Backups
 	Builder  Builder // nil: images cannot be built here
 	Bus      Bus
-	Cluster  Cluster           // nil: a node alone, without the swarm's verbs
-	Host     cluster.HostCheck // nil: host paths and devices are not checked when a stack is applied
+	Cluster  Cluster          // nil: a node alone, without the swarm's verbs
+	Host     deploy.HostCheck // nil: host paths and devices are not checked when a stack is applied
 	Facts    Facts
 	Log      *slog.Logger // nil: discarded
 
@@ -131,11 +131,11 @@ type Volumes interface {
 
 // Stacks is the cluster's desired state and what was observed of it.
 type Stacks interface {
-	Deploy(ctx context.Context, d cluster.Deployment) (*plan.Plan, uint64, error)
+	Deploy(ctx context.Context, d deploy.Request) (*plan.Plan, uint64, error)
 	History(name string) ([]stack.Revision, error)
-	Rollback(ctx context.Context, name string, opt cluster.RollbackOptions) (*plan.Plan, uint64, error)
-	RemoveStack(ctx context.Context, name string, opt cluster.RemoveOptions) error
-	Control(ctx context.Context, name string, action stack.Action, opt cluster.ControlOptions) error
+	Rollback(ctx context.Context, name string, opt deploy.RollbackOptions) (*plan.Plan, uint64, error)
+	RemoveStack(ctx context.Context, name string, opt deploy.RemoveOptions) error
+	Control(ctx context.Context, name string, action stack.Action, opt deploy.ControlOptions) error
 	Scale(ctx context.Context, name string, counts map[string]int) error
 	// CopyImages has each image of a stack that no registry has on two nodes. It
 	// is called again until it is done.

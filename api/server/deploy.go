@@ -8,7 +8,7 @@ import (
 	"net/http"
 
 	"github.com/dhow-project/dhow/api"
-	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 )
 
 // withPins adds to a deployment what only the node knows where a person asks,
@@ -23,8 +23,8 @@ func (s *server) withPins(next handler) handler {
 		if err := readJSON(w, r, &req); err != nil {
 			return err
 		}
-		req.Pins = cluster.PinLocal(r.Context(), req.Stack, s.Images)
-		req.Found = cluster.CheckLocal(req.Stack, s.Host)
+		req.Pins = deploy.PinLocal(r.Context(), req.Stack, s.Images)
+		req.Found = deploy.CheckLocal(req.Stack, s.Host)
 		if req.Stack.Home == "" {
 			req.Stack.Home = s.Cluster.Self()
 		}
@@ -74,7 +74,7 @@ func (s *server) deploy(w http.ResponseWriter, r *http.Request, req api.ApplyReq
 	if name := r.PathValue("name"); req.Stack.Name != name {
 		return invalid("stack.name: %q is not the name in the address, %q", req.Stack.Name, name)
 	}
-	p, index, err := s.Stacks.Deploy(r.Context(), cluster.Deployment{Stack: req.Stack, Options: req.Options, DryRun: req.DryRun, Pins: req.Pins, Found: req.Found, Logins: req.Logins, Node: s.asked(r, req.Node)})
+	p, index, err := s.Stacks.Deploy(r.Context(), deploy.Request{Stack: req.Stack, Options: req.Options, DryRun: req.DryRun, Pins: req.Pins, Found: req.Found, Logins: req.Logins, Node: s.asked(r, req.Node)})
 	if err != nil {
 		return err
 	}

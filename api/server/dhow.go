@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/dhow-project/dhow/api"
-	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -129,7 +129,7 @@ func (s *server) nodesOf(tasks []stack.Task) map[string]api.StackNode {
 }
 
 func (s *server) removeStack(w http.ResponseWriter, r *http.Request) error {
-	opt := cluster.RemoveOptions{Volumes: flag(r, "volumes")}
+	opt := deploy.RemoveOptions{Volumes: flag(r, "volumes")}
 	if names := r.URL.Query().Get("services"); names != "" {
 		opt.Services = strings.Split(names, ",")
 	}
@@ -153,7 +153,7 @@ func (s *server) controlStack(w http.ResponseWriter, r *http.Request) error {
 	default:
 		return invalid("action: unknown action %q", req.Action)
 	}
-	return noContent(w, s.Stacks.Control(r.Context(), r.PathValue("name"), req.Action, cluster.ControlOptions{Services: req.Services, Volumes: req.Volumes, Grace: req.Grace}))
+	return noContent(w, s.Stacks.Control(r.Context(), r.PathValue("name"), req.Action, deploy.ControlOptions{Services: req.Services, Volumes: req.Volumes, Grace: req.Grace}))
 }
 
 func (s *server) copyImages(w http.ResponseWriter, r *http.Request) error {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/runtimetest"
 	"github.com/dhow-project/dhow/stack"
@@ -389,7 +390,7 @@ type sharedStacks struct {
 	m *member
 }
 
-func (s *sharedStacks) Deploy(ctx context.Context, d cluster.Deployment) (*plan.Plan, uint64, error) {
+func (s *sharedStacks) Deploy(ctx context.Context, d deploy.Request) (*plan.Plan, uint64, error) {
 	if leader, _ := s.m.Leader(); leader != s.m.id {
 		return nil, 0, fmt.Errorf("apply: %w", cluster.ErrNotLeader)
 	}
@@ -401,7 +402,7 @@ func (s *sharedStacks) Deploy(ctx context.Context, d cluster.Deployment) (*plan.
 	return s.fakeStacks.Deploy(ctx, d)
 }
 
-func (s *sharedStacks) RemoveStack(ctx context.Context, name string, opt cluster.RemoveOptions) error {
+func (s *sharedStacks) RemoveStack(ctx context.Context, name string, opt deploy.RemoveOptions) error {
 	if err := s.fakeStacks.RemoveStack(ctx, name, opt); err != nil || s.m.onPut == nil {
 		return err
 	}

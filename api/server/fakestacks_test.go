@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 	"github.com/dhow-project/dhow/stack/plan"
@@ -21,7 +21,7 @@ type fakeStacks struct {
 	index    uint64                  // guarded by mu
 	changed  chan struct{}           // guarded by mu; closed and replaced at every change
 	calls    []string                // guarded by mu
-	deployed []cluster.Deployment    // guarded by mu
+	deployed []deploy.Request        // guarded by mu
 }
 
 func newFakeStacks() *fakeStacks {
@@ -35,7 +35,7 @@ func (f *fakeStacks) touchLocked(call string) {
 	f.changed = make(chan struct{})
 }
 
-func (f *fakeStacks) Deploy(_ context.Context, d cluster.Deployment) (*plan.Plan, uint64, error) {
+func (f *fakeStacks) Deploy(_ context.Context, d deploy.Request) (*plan.Plan, uint64, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.deployed = append(f.deployed, d)
@@ -57,14 +57,14 @@ func (f *fakeStacks) History(name string) ([]stack.Revision, error) {
 	return []stack.Revision{{Number: 2, Result: "in progress", Current: true}, {Number: 1, Result: "completed"}}, nil
 }
 
-func (f *fakeStacks) Rollback(_ context.Context, name string, opt cluster.RollbackOptions) (*plan.Plan, uint64, error) {
+func (f *fakeStacks) Rollback(_ context.Context, name string, opt deploy.RollbackOptions) (*plan.Plan, uint64, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.touchLocked(fmt.Sprintf("rollback %s to %d asked on %s", name, opt.To, opt.Node))
 	return &plan.Plan{}, f.index, nil
 }
 
-func (f *fakeStacks) RemoveStack(_ context.Context, name string, opt cluster.RemoveOptions) error {
+func (f *fakeStacks) RemoveStack(_ context.Context, name string, opt deploy.RemoveOptions) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if _, found := f.all[name]; !found {
@@ -75,7 +75,7 @@ func (f *fakeStacks) RemoveStack(_ context.Context, name string, opt cluster.Rem
 	return nil
 }
 
-func (f *fakeStacks) Control(_ context.Context, name string, action stack.Action, opt cluster.ControlOptions) error {
+func (f *fakeStacks) Control(_ context.Context, name string, action stack.Action, opt deploy.ControlOptions) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.touchLocked(fmt.Sprintf("%s %s %v", action, name, opt.Services))

@@ -14,6 +14,7 @@ import (
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/api/client"
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 )
 
 // ask sends a request to a node's socket.
@@ -242,7 +243,7 @@ func TestWatchOutlivesTheLeader(t *testing.T) {
 	defer resp.Body.Close()
 	in := bufio.NewReader(resp.Body)
 	_, _ = in.ReadString('\n')
-	_ = f.stacks.RemoveStack(t.Context(), "shop", cluster.RemoveOptions{})
+	_ = f.stacks.RemoveStack(t.Context(), "shop", deploy.RemoveOptions{})
 	if _, err := in.ReadString('\n'); err != io.EOF {
 		t.Errorf("a stack that is gone ends its watch well: %v", err)
 	}

@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/dhow-project/dhow/api"
-	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 )
 
 func (s *server) historyRoutes() {
@@ -49,7 +49,7 @@ func (s *server) rollbackStack(w http.ResponseWriter, r *http.Request) error {
 	if req.To == 0 {
 		return invalid("to: the number of a revision, from 1 on; GET history lists them")
 	}
-	p, index, err := s.Stacks.Rollback(r.Context(), r.PathValue("name"), cluster.RollbackOptions{
+	p, index, err := s.Stacks.Rollback(r.Context(), r.PathValue("name"), deploy.RollbackOptions{
 		To: req.To, DryRun: req.DryRun, Grace: req.Grace, Node: s.asked(r, req.Node)})
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/allocate"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -192,17 +193,17 @@ func vniRange(text string) (low, high int, err error) {
 	a, b, _ := strings.Cut(text, "-")
 	low, errA := strconv.Atoi(a)
 	high, errB := strconv.Atoi(b)
-	if errA != nil || errB != nil || low < 1 || high < low || high > cluster.MaxVNI {
-		return 0, 0, invalid("%s: %q is not FIRST-LAST with numbers between 1 and %d", vniLabel, text, cluster.MaxVNI)
+	if errA != nil || errB != nil || low < 1 || high < low || high > allocate.MaxVNI {
+		return 0, 0, invalid("%s: %q is not FIRST-LAST with numbers between 1 and %d", vniLabel, text, allocate.MaxVNI)
 	}
-	if low == cluster.MinVNI && high == cluster.MaxVNI {
+	if low == allocate.MinVNI && high == allocate.MaxVNI {
 		return 0, 0, nil
 	}
 	return low, high, nil
 }
 
 func vniText(set *cluster.Settings) string {
-	low, high := cluster.MinVNI, cluster.MaxVNI
+	low, high := allocate.MinVNI, allocate.MaxVNI
 	if set.VNIFirst != 0 {
 		low = set.VNIFirst
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -76,7 +77,7 @@ func TestDockerCLIServices(t *testing.T) {
 	f := newFleet(t, 3)
 	spec := stack.Service{Name: "web", Replicas: 2, Container: stack.ContainerSpec{Image: "nginx:latest", Ports: []stack.Port{{HostPort: 8080, ContainerPort: 80}, {ContainerPort: 81}, {HostPort: 9000, ContainerPort: 82, Mode: "host"}}},
 		Deploy: stack.Deploy{Constraints: []string{"node.role == worker"}, Update: &stack.UpdateRule{Parallelism: 1, Order: "start-first"}}}
-	_, _, err := f.stacks.Deploy(t.Context(), cluster.Deployment{Stack: stack.Stack{Name: "shop", Services: map[string]stack.Service{"web": spec},
+	_, _, err := f.stacks.Deploy(t.Context(), deploy.Request{Stack: stack.Stack{Name: "shop", Services: map[string]stack.Service{"web": spec},
 		Secrets: map[string]stack.Secret{"key": {Name: "shop_key"}}}})
 	if err != nil {
 		t.Fatal(err)

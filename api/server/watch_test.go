@@ -10,13 +10,13 @@ import (
 
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/api/client"
-	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/stack"
 )
 
 func applied(t *testing.T, f *fakeStacks, name, dir string) uint64 {
 	t.Helper()
-	_, index, err := f.Deploy(context.Background(), cluster.Deployment{Stack: stack.Stack{Name: name, WorkingDir: dir}})
+	_, index, err := f.Deploy(context.Background(), deploy.Request{Stack: stack.Stack{Name: name, WorkingDir: dir}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func TestClientKeepsTheDefinition(t *testing.T) {
 		func() { _ = w.stacks.Scale(ctx, "shop", nil) },
 		func() { applied(t, w.stacks, "shop", "/two") },
 		func() { _ = w.stacks.Scale(ctx, "shop", nil) },
-		func() { _ = w.stacks.RemoveStack(ctx, "shop", cluster.RemoveOptions{}) },
+		func() { _ = w.stacks.RemoveStack(ctx, "shop", deploy.RemoveOptions{}) },
 	}
 	err = c.WatchStack(ctx, "shop", func(st api.StackStatus) error {
 		seen = append(seen, st.Stack.Name+st.Stack.WorkingDir)

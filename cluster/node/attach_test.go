@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/allocate"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -20,9 +21,9 @@ import (
 // ranges gives each network one of its own.
 type ranges struct{}
 
-func (ranges) Pick(want stack.Network, beside cluster.Beside) (cluster.Picked, error) {
+func (ranges) Pick(want stack.Network, beside allocate.Constraints) (allocate.Ranges, error) {
 	n := len(beside.Networks) + 1
-	return cluster.Picked{
+	return allocate.Ranges{
 		Subnets: []stack.Subnet{{CIDR: fmt.Sprintf("10.77.%d.0/24", n), Gateway: fmt.Sprintf("10.77.%d.1", n)}},
 		Virtual: []string{fmt.Sprintf("10.78.%d.0/24", n)},
 	}, nil

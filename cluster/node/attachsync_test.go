@@ -54,7 +54,7 @@ func TestAttachDuringSyncIsKept(t *testing.T) {
 
 // endpoint returns the address that the managers store for a container, or "".
 func (h *host) endpoint(of *host, id, network string) string {
-	for _, e := range h.node.Manager().Directory(network, nil).Endpoints {
+	for _, e := range h.node.Manager().Core().Directory(network, nil).Endpoints {
 		if e.ID == id && e.Node == of.node.Self() {
 			return e.IPv4
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/cluster/dispatch"
 	"github.com/dhow-project/dhow/stack"
 	"github.com/dhow-project/dhow/stack/plan"
@@ -201,7 +202,7 @@ func (n *Node) InspectSnapshot(_ context.Context, r io.Reader) (cluster.Snapshot
 }
 
 // Deploy makes a stack the wish.
-func (n *Node) Deploy(ctx context.Context, d cluster.Deployment) (*plan.Plan, uint64, error) {
+func (n *Node) Deploy(ctx context.Context, d deploy.Request) (*plan.Plan, uint64, error) {
 	m := n.Manager()
 	if m == nil {
 		return nil, 0, fmt.Errorf("this node is a worker: %w", cluster.ErrNotLeader)
@@ -210,12 +211,12 @@ func (n *Node) Deploy(ctx context.Context, d cluster.Deployment) (*plan.Plan, ui
 }
 
 // RemoveStack takes a stack down.
-func (n *Node) RemoveStack(ctx context.Context, name string, opt cluster.RemoveOptions) error {
+func (n *Node) RemoveStack(ctx context.Context, name string, opt deploy.RemoveOptions) error {
 	return do(n, func(m *cluster.Manager) error { return m.RemoveStack(ctx, name, opt) })
 }
 
 // Control acts on services.
-func (n *Node) Control(ctx context.Context, name string, action stack.Action, opt cluster.ControlOptions) error {
+func (n *Node) Control(ctx context.Context, name string, action stack.Action, opt deploy.ControlOptions) error {
 	return do(n, func(m *cluster.Manager) error { return m.Control(ctx, name, action, opt) })
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/stack"
 	"github.com/dhow-project/dhow/stack/plan"
 )
@@ -18,7 +19,7 @@ func (n *Node) History(name string) ([]stack.Revision, error) {
 }
 
 // Rollback applies an earlier revision of a stack.
-func (n *Node) Rollback(ctx context.Context, name string, opt cluster.RollbackOptions) (*plan.Plan, uint64, error) {
+func (n *Node) Rollback(ctx context.Context, name string, opt deploy.RollbackOptions) (*plan.Plan, uint64, error) {
 	m := n.Manager()
 	if m == nil {
 		return nil, 0, fmt.Errorf("this node is a worker: %w", cluster.ErrNotLeader)

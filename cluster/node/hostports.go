@@ -25,7 +25,7 @@ type portsResponse struct {
 	Taken []string `json:"taken,omitempty"` // one message for each port in use
 }
 
-// nodePorts implements cluster.NodePorts.
+// nodePorts implements deploy.NodePorts.
 type nodePorts struct{ ms *membership }
 
 // PortsTaken asks one node, which may be this one.

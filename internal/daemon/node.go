@@ -179,7 +179,7 @@ func thisNode() (stack.Node, error) {
 	}, nil
 }
 
-// volumeNames fits cluster.VolumeNames.
+// volumeNames fits deploy.VolumeNames.
 type volumeNames struct{ m *volumes.Manager }
 
 func (v volumeNames) VolumeNames() (map[string]bool, error) {

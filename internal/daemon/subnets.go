@@ -9,7 +9,7 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/allocate"
 	"github.com/dhow-project/dhow/overlaynet"
 	"github.com/dhow-project/dhow/overlaynet/ipam"
 	"github.com/dhow-project/dhow/runtime"
@@ -25,8 +25,8 @@ type subnets struct {
 // Pick validates the requested subnets and allocates one for each enabled family
 // that has none. An overlay network also gets a range of virtual addresses per
 // family.
-func (s subnets) Pick(want stack.Network, beside cluster.Beside) (cluster.Picked, error) {
-	var picked cluster.Picked
+func (s subnets) Pick(want stack.Network, beside allocate.Constraints) (allocate.Ranges, error) {
+	var picked allocate.Ranges
 	if want.Driver == "host" || want.Driver == "none" || want.Driver == "null" {
 		return picked, nil
 	}
@@ -73,7 +73,7 @@ func (s subnets) Pick(want stack.Network, beside cluster.Beside) (cluster.Picked
 // allocator allocates the ranges of one network from the pools.
 type allocator struct {
 	subnets
-	beside cluster.Beside
+	beside allocate.Constraints
 	mesh   bool // the ingress network, whose addresses belong to nodes
 	taken  []netip.Prefix
 	avoid  []netip.Prefix
@@ -247,7 +247,7 @@ func prefixes(networks []stack.Network) (out []usedRange, err error) {
 // family returns the pools of one address family. It prefers the cluster's pools
 // followed by the daemon's, then the daemon's alone, then the defaults. The IPv6
 // default is the cluster's unique local range.
-func (s subnets) family(v6 bool, b cluster.Beside) []ipam.Pool {
+func (s subnets) family(v6 bool, b allocate.Constraints) []ipam.Pool {
 	seed := b.Seed
 	if seed == "" {
 		seed = machineID()
@@ -271,7 +271,7 @@ func (s subnets) family(v6 bool, b cluster.Beside) []ipam.Pool {
 }
 
 // clusterPools returns the pools in the cluster's settings.
-func clusterPools(b cluster.Beside) (out []ipam.Pool) {
+func clusterPools(b allocate.Constraints) (out []ipam.Pool) {
 	for _, text := range b.Pools {
 		p, err := netip.ParsePrefix(text)
 		if err != nil { // validated when it was set

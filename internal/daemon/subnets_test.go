@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/allocate"
 	"github.com/dhow-project/dhow/overlaynet"
 	"github.com/dhow-project/dhow/overlaynet/ipam"
 	"github.com/dhow-project/dhow/overlaynet/link"
@@ -56,7 +56,7 @@ func TestSubnetsAskedFor(t *testing.T) {
 		"bridge name":        {stack.Network{DriverOpts: map[string]string{"com.docker.network.bridge.name": "much-too-long-name"}}, "is not an interface name", runtime.ErrInvalid},
 		"macvlan":            {stack.Network{Driver: "macvlan"}, `driver "macvlan"`, runtime.ErrInvalid},
 	} {
-		got, err := s.Pick(c.net, cluster.Beside{Networks: used})
+		got, err := s.Pick(c.net, allocate.Constraints{Networks: used})
 		if c.is != nil {
 			if !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%s: got %v, %v; want an error with %q", name, got, err, c.want)
@@ -76,7 +76,7 @@ func TestSubnetsAskedFor(t *testing.T) {
 // IPv6 without a subnet gets a /64 of the machine's own unique local range.
 func TestIPv6ByItself(t *testing.T) {
 	off := false
-	got, err := subnets{avoid: avoiding()}.Pick(stack.Network{Name: "n", EnableIPv6: true, EnableIPv4: &off}, cluster.Beside{})
+	got, err := subnets{avoid: avoiding()}.Pick(stack.Network{Name: "n", EnableIPv6: true, EnableIPv4: &off}, allocate.Constraints{})
 	if err != nil || len(got.Subnets) != 1 {
 		t.Fatalf("got %v, %v", got, err)
 	}
@@ -84,7 +84,7 @@ func TestIPv6ByItself(t *testing.T) {
 	if p.Bits() != 64 || !netip.MustParsePrefix("fd00::/8").Contains(p.Addr()) {
 		t.Errorf("%s is not a /64 of fd00::/8", p)
 	}
-	both, err := subnets{avoid: avoiding()}.Pick(stack.Network{Name: "n", EnableIPv6: true}, cluster.Beside{Networks: []stack.Network{{Name: "o", Subnets: got.Subnets, Virtual: got.Virtual}}})
+	both, err := subnets{avoid: avoiding()}.Pick(stack.Network{Name: "n", EnableIPv6: true}, allocate.Constraints{Networks: []stack.Network{{Name: "o", Subnets: got.Subnets, Virtual: got.Virtual}}})
 	if err != nil || len(both.Subnets) != 2 || netip.MustParsePrefix(both.Subnets[1].CIDR).Overlaps(p) {
 		t.Errorf("got %v, %v", both, err)
 	}
@@ -103,7 +103,7 @@ func TestPickedSubnetsMeetNothing(t *testing.T) {
 		s := subnets{avoid: func() ([]netip.Prefix, error) { return avoid, nil }}
 		var used []stack.Network
 		for range rapid.IntRange(1, 20).Draw(t, "networks") {
-			got, err := s.Pick(stack.Network{Name: "n"}, cluster.Beside{Networks: used})
+			got, err := s.Pick(stack.Network{Name: "n"}, allocate.Constraints{Networks: used})
 			if errors.Is(err, ipam.ErrExhausted) {
 				return
 			}
@@ -153,7 +153,7 @@ func TestSubnetsAvoidTheHost(t *testing.T) {
 	l, err := link.New(link.Config{RunDir: ours, Spare: -1})
 	nettest.Must(t, err)
 	defer l.Close()
-	got, err := subnets{avoid: l.Avoid}.Pick(stack.Network{Name: "n"}, cluster.Beside{})
+	got, err := subnets{avoid: l.Avoid}.Pick(stack.Network{Name: "n"}, allocate.Constraints{})
 	nettest.Must(t, err)
 	if got.Subnets[0].CIDR != "172.22.0.0/22" {
 		t.Errorf("got %s, want the first that is free: 172.22.0.0/22", got.Subnets[0].CIDR)
@@ -166,7 +166,7 @@ func TestTheClustersPools(t *testing.T) {
 	configured, err := ipam.ParsePool("10.99.0.0/24,26")
 	nettest.Must(t, err)
 	s := subnets{pools: ipam.DefaultPools(), avoid: avoiding()}
-	beside := cluster.Beside{Pools: []string{"10.50.0.0/22"}, Size: 24, Nodes: map[string][]string{"n2": {"10.50.1.7/32"}}}
+	beside := allocate.Constraints{Pools: []string{"10.50.0.0/22"}, Size: 24, Nodes: map[string][]string{"n2": {"10.50.1.7/32"}}}
 	a, err := s.Pick(stack.Network{Name: "a"}, beside)
 	nettest.Must(t, err)
 	if a.Subnets[0].CIDR != "10.50.0.0/24" || len(a.Virtual) != 1 || a.Virtual[0] != "10.50.2.0/24" {
@@ -190,7 +190,7 @@ func TestTheClustersPools(t *testing.T) {
 	if err != nil || len(local.Virtual) != 0 {
 		t.Errorf("the default network has %+v, %v", local, err)
 	}
-	mesh, err := s.Pick(stack.Network{Name: "ingress"}, cluster.Beside{Pools: []string{"10.0.0.0/8"}})
+	mesh, err := s.Pick(stack.Network{Name: "ingress"}, allocate.Constraints{Pools: []string{"10.0.0.0/8"}})
 	if err != nil || mesh.Subnets[0].CIDR != "10.0.0.0/18" || len(mesh.Virtual) != 0 {
 		t.Errorf("got %+v, %v, want room for many nodes", mesh, err)
 	}

@@ -1,0 +1,39 @@
+package cluster
+
+import (
+	"time"
+
+	"github.com/dhow-project/dhow/cluster/view"
+	"github.com/dhow-project/dhow/stack"
+)
+
+// These methods read this manager's copy of the state, which may be behind. Call
+// Verify first for a linearizable read.
+
+// Stacks returns the status of every stack, sorted by name.
+func (m *Manager) Stacks() []stack.Status { return view.Stacks(m.store.Snapshot()) }
+
+// Stack returns the status of one stack, or runtime.ErrNotFound.
+func (m *Manager) Stack(name string) (stack.Status, error) {
+	return view.Stack(m.store.Snapshot(), name)
+}
+
+// StackSince returns the status of a stack if it changed after index; see view.StackSince.
+func (m *Manager) StackSince(name string, index uint64) (stack.Status, bool, error) {
+	return view.StackSince(m.store.Snapshot(), name, index)
+}
+
+// History returns the revisions of a stack, the newest first.
+func (m *Manager) History(name string) ([]stack.Revision, error) {
+	return view.History(m.store.Snapshot(), name, time.Now())
+}
+
+// Locate finds the container of a task; see view.Locate.
+func (m *Manager) Locate(ref string) (stack.Location, bool) {
+	return view.Locate(m.store.Snapshot(), ref)
+}
+
+// NetworkView describes the network with the given name or ID.
+func (m *Manager) NetworkView(ref string) (stack.NetworkView, error) {
+	return view.Network(m.store.Snapshot(), ref)
+}
