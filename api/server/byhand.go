@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"net/http"
 	"regexp"
 
@@ -10,27 +9,13 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// fileKeeper is a cluster that keeps secrets and configs which belong to no stack.
-type fileKeeper interface {
-	CreateFile(ctx context.Context, kind string, v stack.Secret) error
-	RemoveFile(ctx context.Context, kind, name string) error
-	Files(kind string) []stack.Secret
-	FileContent(kind, name string) ([]byte, error)
-}
-
-var errNoFiles = notYet("secrets and configs without a stack: this daemon keeps none")
-
 var fileName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$`)
 
 // maxFileData is Docker's limit for a secret.
 const maxFileData = 500 << 10
 
-func (s *server) createFile(configs bool) handler {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		keeper, ok := s.Stacks.(fileKeeper)
-		if !ok {
-			return errNoFiles
-		}
+func (s *server) createFile(configs bool) managerHandler {
+	return func(w http.ResponseWriter, r *http.Request, m Manager) error {
 		var req swarm.SecretSpec // a config's has the same fields but for Driver
 		if err := readJSON(w, r, &req); err != nil {
 			return err
@@ -44,7 +29,7 @@ func (s *server) createFile(configs bool) handler {
 		case len(req.Data) > maxFileData:
 			return invalid("%s %s is larger than %d KiB", kind, req.Name, maxFileData>>10)
 		}
-		if err := keeper.CreateFile(r.Context(), kind, stack.Secret{Name: req.Name, Data: req.Data, Labels: req.Labels}); err != nil {
+		if err := m.CreateFile(r.Context(), kind, stack.Secret{Name: req.Name, Data: req.Data, Labels: req.Labels}); err != nil {
 			return err
 		}
 		writeJSON(w, http.StatusCreated, map[string]string{"ID": objectID(kind, req.Name)})
@@ -52,19 +37,15 @@ func (s *server) createFile(configs bool) handler {
 	}
 }
 
-func (s *server) removeFile(configs bool) handler {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		keeper, ok := s.Stacks.(fileKeeper)
-		if !ok {
-			return errNoFiles
-		}
+func (s *server) removeFile(configs bool) managerHandler {
+	return func(w http.ResponseWriter, r *http.Request, m Manager) error {
 		name := r.PathValue("id")
-		for _, one := range s.secretsOf(configs) {
+		for _, one := range secretsOf(m, configs) {
 			if one.ID == name {
 				name = one.Spec.Name
 			}
 		}
-		if err := keeper.RemoveFile(r.Context(), kindOf(configs), name); err != nil {
+		if err := m.RemoveFile(r.Context(), kindOf(configs), name); err != nil {
 			return err
 		}
 		w.WriteHeader(http.StatusNoContent)
@@ -80,11 +61,11 @@ func (s *server) fillFiles(c *stack.ContainerSpec) error {
 			if ref.Data != nil || ref.Name == "" {
 				continue
 			}
-			keeper, ok := s.Stacks.(fileKeeper)
-			if !ok {
-				return errNoFiles
+			m, err := s.Node.Manager()
+			if err != nil {
+				return err
 			}
-			data, err := keeper.FileContent(kind, ref.Name)
+			data, err := m.FileContent(kind, ref.Name)
 			if err != nil {
 				return err
 			}

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"io"
 	"net"
 	"net/http"
 
@@ -10,10 +9,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Cluster is this node's place among others. The first group answers from
-// what the node has in memory and never blocks; the second acts on this node;
-// the third is only called on a node that leads, or with reads that may be
-// stale on any manager.
+// Cluster is this node's membership and its connections to the other nodes. Methods
+// without a context answer from memory and never block.
 type Cluster interface {
 	Self() string               // ID of this node
 	Local() cluster.LocalStatus // what it knows of itself
@@ -23,13 +20,6 @@ type Cluster interface {
 	// LeaderChanged is closed when Leader answers otherwise. Take it before asking.
 	LeaderChanged() <-chan struct{}
 	Peers() []stack.Peer // all nodes but this, by ID
-	Index() uint64       // of the last change applied here; 0 without a replicated state
-	// Verify returns when everything that was acknowledged before the call can be
-	// read here; ErrNotLeader when this node does not lead.
-	Verify(ctx context.Context) error
-	// Locate finds the container of a task by the container's ID, a unique
-	// beginning of it, its name, or STACK-SERVICE-SLOT, in this node's copy of the state.
-	Locate(ref string) (stack.Location, bool)
 
 	// Transport carries requests to a node's port; the URL's host does not
 	// matter. Connections are kept. The path is the API's own: what has to stand
@@ -42,18 +32,4 @@ type Cluster interface {
 	Init(ctx context.Context, opt cluster.InitOptions) (node string, err error)
 	Join(ctx context.Context, opt cluster.JoinOptions) error
 	Leave(ctx context.Context, force bool) error
-
-	Swarm(ctx context.Context) (cluster.Swarm, error)
-	// UpdateSwarm replaces the settings. A version other than the record's is ErrConflict; 0 is any.
-	UpdateSwarm(ctx context.Context, version uint64, set cluster.Settings, rotate cluster.RotateTokens) error
-	RotateCA(ctx context.Context, opt cluster.RotateCA) error // returns when the rotation has begun
-	Nodes(ctx context.Context) ([]cluster.NodeStatus, error)  // by hostname, ID
-	// Node finds a node by ID, "self", hostname or a unique beginning of its ID.
-	// A name that fits several is ErrInvalid.
-	Node(ctx context.Context, ref string) (cluster.NodeStatus, error)
-	UpdateNode(ctx context.Context, ref string, version uint64, spec cluster.NodeSpec) error
-	RemoveNode(ctx context.Context, ref string, force bool) error
-	SaveSnapshot(ctx context.Context, w io.Writer) error
-	RestoreSnapshot(ctx context.Context, r io.Reader) error
-	InspectSnapshot(ctx context.Context, r io.Reader) (cluster.SnapshotInfo, error) // on any node
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/dhow-project/dhow/api"
+	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -25,18 +26,18 @@ func (s *server) clusterRoutes() {
 	s.onNodes("POST /nodes/{id}/update", once, s.updateNode)
 	s.onNodes("DELETE /nodes/{id}", again, s.removeNode)
 
-	s.onStacks("GET /services", read, s.listServices)
-	s.onStacks("GET /services/{id}", read, s.getService)
-	s.onStacks("GET /secrets", read, s.listSecrets(false))
-	s.onStacks("GET /secrets/{id}", read, s.getSecret(false))
-	s.onStacks("POST /secrets/create", once, s.createFile(false))
-	s.onStacks("DELETE /secrets/{id}", once, s.removeFile(false))
-	s.onStacks("POST /configs/create", once, s.createFile(true))
-	s.onStacks("DELETE /configs/{id}", once, s.removeFile(true))
-	s.onStacks("GET /configs", read, s.listSecrets(true))
-	s.onStacks("GET /configs/{id}", read, s.getSecret(true))
-	s.onStacks("GET /tasks", read, s.listTasks)
-	s.onStacks("GET /tasks/{id}", read, s.getTask)
+	s.onLeader("GET /services", read, s.listServices)
+	s.onLeader("GET /services/{id}", read, s.getService)
+	s.onLeader("GET /secrets", read, s.listSecrets(false))
+	s.onLeader("GET /secrets/{id}", read, s.getSecret(false))
+	s.onLeader("POST /secrets/create", once, s.createFile(false))
+	s.onLeader("DELETE /secrets/{id}", once, s.removeFile(false))
+	s.onLeader("POST /configs/create", once, s.createFile(true))
+	s.onLeader("DELETE /configs/{id}", once, s.removeFile(true))
+	s.onLeader("GET /configs", read, s.listSecrets(true))
+	s.onLeader("GET /configs/{id}", read, s.getSecret(true))
+	s.onLeader("GET /tasks", read, s.listTasks)
+	s.onLeader("GET /tasks/{id}", read, s.getTask)
 
 	s.onCluster("GET /dhow/v1/peers", s.peers)
 	s.onNodes("GET /dhow/v1/locate", read, s.locateContainer)
@@ -58,22 +59,22 @@ func (s *server) onCluster(pattern string, h handler) {
 }
 
 // onNodes registers a handler of the cluster's records.
-func (s *server) onNodes(pattern string, rep repeat, h handler) {
-	s.onLeader(pattern, rep, func(w http.ResponseWriter, r *http.Request) error {
+func (s *server) onNodes(pattern string, rep repeat, h managerHandler) {
+	s.onLeader(pattern, rep, func(w http.ResponseWriter, r *http.Request, m Manager) error {
 		if s.Cluster == nil {
 			return errNoCluster
 		}
-		return h(w, r)
+		return h(w, r, m)
 	})
 }
 
 // onSwarm registers a handler that needs a cluster that others may join.
-func (s *server) onSwarm(pattern string, rep repeat, h handler) {
-	s.onNodes(pattern, rep, func(w http.ResponseWriter, r *http.Request) error {
+func (s *server) onSwarm(pattern string, rep repeat, h managerHandler) {
+	s.onNodes(pattern, rep, func(w http.ResponseWriter, r *http.Request, m Manager) error {
 		if s.Cluster.Local().State == "inactive" {
 			return errNotInSwarm
 		}
-		return h(w, r)
+		return h(w, r, m)
 	})
 }
 
@@ -94,9 +95,9 @@ func (s *server) peers(w http.ResponseWriter, _ *http.Request) error {
 	return ok(w, append(self, s.Cluster.Peers()...))
 }
 
-func (s *server) locateContainer(w http.ResponseWriter, r *http.Request) error {
+func (s *server) locateContainer(w http.ResponseWriter, r *http.Request, m Manager) error {
 	ref := r.URL.Query().Get("ref")
-	at, found := s.Cluster.Locate(ref)
+	at, found := m.Locate(ref)
 	if !found {
 		return notFound("No such container: %s", ref)
 	}
@@ -104,29 +105,29 @@ func (s *server) locateContainer(w http.ResponseWriter, r *http.Request) error {
 }
 
 // networkNouns are the networks for a node without the replicated state.
-func (s *server) networkNouns(w http.ResponseWriter, _ *http.Request) error {
-	return ok(w, list(s.Networks.Networks()))
+func (s *server) networkNouns(w http.ResponseWriter, _ *http.Request, _ Manager) error {
+	return ok(w, list(s.Node.Networks()))
 }
 
-func (s *server) viewNetwork(w http.ResponseWriter, r *http.Request) error {
-	v, err := s.Networks.NetworkView(r.PathValue("id"))
+func (s *server) viewNetwork(w http.ResponseWriter, r *http.Request, m Manager) error {
+	v, err := m.NetworkView(r.PathValue("id"))
 	if err != nil {
 		return err
 	}
 	return ok(w, v)
 }
 
-func (s *server) saveSnapshot(w http.ResponseWriter, r *http.Request) error {
+func (s *server) saveSnapshot(w http.ResponseWriter, r *http.Request, m Manager) error {
 	w.Header().Set("Content-Type", "application/octet-stream")
-	return s.Cluster.SaveSnapshot(r.Context(), w)
+	return m.SaveSnapshot(r.Context(), w)
 }
 
-func (s *server) restoreSnapshot(w http.ResponseWriter, r *http.Request) error {
-	return noContent(w, s.Cluster.RestoreSnapshot(r.Context(), r.Body))
+func (s *server) restoreSnapshot(w http.ResponseWriter, r *http.Request, m Manager) error {
+	return noContent(w, m.RestoreSnapshot(r.Context(), r.Body))
 }
 
 func (s *server) inspectSnapshot(w http.ResponseWriter, r *http.Request) error {
-	info, err := s.Cluster.InspectSnapshot(r.Context(), r.Body)
+	info, err := cluster.InspectSnapshot(r.Body)
 	if err != nil {
 		return err
 	}

@@ -9,26 +9,24 @@ import (
 	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
-	"github.com/dhow-project/dhow/stack/plan"
 	"github.com/dhow-project/dhow/volumes"
 	"github.com/dhow-project/dhow/volumes/backup"
 )
 
-// Config is what the handler serves. Engine, Images, Volumes and Networks are
-// required; a nil Stacks, Backups, Bus or Cluster answers 501 where it is needed.
+// Config is what the handler serves. Engine, Images, Volumes and Node are
+// required; a nil Backups, Bus or Cluster answers 501 where it is needed.
 type Config struct {
-	Engine   Engine
-	Images   Images
-	Volumes  Volumes
-	Networks Networks
-	Stacks   Stacks
-	Backups  Backups
-	Builder  Builder // nil: images cannot be built here
-	Bus      Bus
-	Cluster  Cluster          // nil: a node alone, without the swarm's verbs
-	Host     deploy.HostCheck // nil: host paths and devices are not checked when a stack is applied
-	Facts    Facts
-	Log      *slog.Logger // nil: discarded
+	Engine  Engine
+	Images  Images
+	Volumes Volumes
+	Node    Node
+	Backups Backups
+	Builder Builder // nil: images cannot be built here
+	Bus     Bus
+	Cluster Cluster          // nil: a node alone, without the swarm's verbs
+	Host    deploy.HostCheck // nil: host paths and devices are not checked when a stack is applied
+	Facts   Facts
+	Log     *slog.Logger // nil: discarded
 
 	// Layers tells the bytes of all unpacked layers, each counted once, and by
 	// image ID the bytes that it shares with others. nil: images share nothing.
@@ -100,16 +98,6 @@ type Images interface {
 	Prune(ctx context.Context, all bool, labels map[string]string) (runtime.PruneReport, error)
 }
 
-// Networks are the replicated networks.
-type Networks interface {
-	CreateNetwork(ctx context.Context, n stack.Network) (stack.Network, error)
-	RemoveNetwork(ctx context.Context, nameOrID string) error
-	Network(nameOrID string) (stack.Network, bool)
-	Networks() []stack.Network
-	// NetworkView is all that is known of a network, for a node that has the replicated state.
-	NetworkView(nameOrID string) (stack.NetworkView, error)
-}
-
 // Bus carries the node's events.
 type Bus interface {
 	// Subscribe yields the events between since and until, and those to come
@@ -127,28 +115,6 @@ type Volumes interface {
 	Prune(ctx context.Context, all bool, labels map[string]string) (runtime.PruneReport, error)
 	Users(name string) []string
 	Usage(ctx context.Context, name string) (int64, error)
-}
-
-// Stacks is the cluster's desired state and what was observed of it.
-type Stacks interface {
-	Deploy(ctx context.Context, d deploy.Request) (*plan.Plan, uint64, error)
-	History(name string) ([]stack.Revision, error)
-	Rollback(ctx context.Context, name string, opt deploy.RollbackOptions) (*plan.Plan, uint64, error)
-	RemoveStack(ctx context.Context, name string, opt deploy.RemoveOptions) error
-	Control(ctx context.Context, name string, action stack.Action, opt deploy.ControlOptions) error
-	Scale(ctx context.Context, name string, counts map[string]int) error
-	// CopyImages has each image of a stack that no registry has on two nodes. It
-	// is called again until it is done.
-	CopyImages(ctx context.Context, name string) (done bool, err error)
-	Stacks() []stack.Status
-	Stack(name string) (stack.Status, error)
-	// StackSince is Stack, or false when nothing about it has changed after
-	// index; what was applied is left out when that has not changed.
-	StackSince(name string, index uint64) (stack.Status, bool, error)
-	// ForgetVolume drops what is known of where a volume is.
-	ForgetVolume(ctx context.Context, name string) error
-	// Changed returns a channel that is closed at the next change.
-	Changed() <-chan struct{}
 }
 
 // Backups saves volumes to repositories and brings them back.

@@ -61,7 +61,7 @@ func (s *server) createContainer(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	platform := r.URL.Query().Get("platform")
-	in := surroundings{platform: platform, network: s.Networks.Network}
+	in := surroundings{platform: platform, network: s.Node.Network}
 	if req.Image != "" {
 		img, err := s.Images.Image(r.Context(), req.Image, platform)
 		if errors.Is(err, runtime.ErrNotFound) { // the words and the status that make clients pull

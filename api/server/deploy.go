@@ -48,18 +48,18 @@ func withBody(r *http.Request, v any) (*http.Request, error) {
 	return r2, nil
 }
 
-func (s *server) applyStack(w http.ResponseWriter, r *http.Request) error {
+func (s *server) applyStack(w http.ResponseWriter, r *http.Request, m Manager) error {
 	var req api.ApplyRequest
 	if err := readJSON(w, r, &req); err != nil {
 		return err
 	}
-	return s.deploy(w, r, req)
+	return s.deploy(w, r, m, req)
 }
 
 // applyNeeds makes what a one-off container of a service needs. It has a route of
 // its own because a manager of an earlier release would not know the option, and
 // apply the whole stack.
-func (s *server) applyNeeds(w http.ResponseWriter, r *http.Request) error {
+func (s *server) applyNeeds(w http.ResponseWriter, r *http.Request, m Manager) error {
 	var req api.ApplyRequest
 	if err := readJSON(w, r, &req); err != nil {
 		return err
@@ -67,14 +67,14 @@ func (s *server) applyNeeds(w http.ResponseWriter, r *http.Request) error {
 	if req.Options.OneOff == "" {
 		return invalid("options.oneOff: the service is missing")
 	}
-	return s.deploy(w, r, req)
+	return s.deploy(w, r, m, req)
 }
 
-func (s *server) deploy(w http.ResponseWriter, r *http.Request, req api.ApplyRequest) error {
+func (s *server) deploy(w http.ResponseWriter, r *http.Request, m Manager, req api.ApplyRequest) error {
 	if name := r.PathValue("name"); req.Stack.Name != name {
 		return invalid("stack.name: %q is not the name in the address, %q", req.Stack.Name, name)
 	}
-	p, index, err := s.Stacks.Deploy(r.Context(), deploy.Request{Stack: req.Stack, Options: req.Options, DryRun: req.DryRun, Pins: req.Pins, Found: req.Found, Logins: req.Logins, Node: s.asked(r, req.Node)})
+	p, index, err := m.Deploy(r.Context(), deploy.Request{Stack: req.Stack, Options: req.Options, DryRun: req.DryRun, Pins: req.Pins, Found: req.Found, Logins: req.Logins, Node: s.asked(r, req.Node)})
 	if err != nil {
 		return err
 	}

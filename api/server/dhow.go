@@ -14,33 +14,18 @@ func (s *server) dhowRoutes() {
 	s.handle("GET /dhow/v1/system", s.system)
 	s.onVolume("POST /dhow/v1/containers", s.createFromSpec) // on the node of its volumes
 	s.handle("POST /dhow/v1/containers/place", s.placeContainer)
-	s.onStacks("GET /dhow/v1/stacks", read, s.listStacks)
-	s.onStacks("GET /dhow/v1/stacks/{name}", read, s.getStack)
-	s.handle("PUT /dhow/v1/stacks/{name}", s.withPins(s.leading(again, s.withStacks(s.applyStack))))
-	s.handle("PUT /dhow/v1/stacks/{name}/needs", s.withPins(s.leading(again, s.withStacks(s.applyNeeds))))
-	s.onStacks("DELETE /dhow/v1/stacks/{name}", again, s.removeStack)
+	s.onLeader("GET /dhow/v1/stacks", read, s.listStacks)
+	s.onLeader("GET /dhow/v1/stacks/{name}", read, s.getStack)
+	s.handle("PUT /dhow/v1/stacks/{name}", s.withPins(s.leading(again, s.withManager(s.applyStack))))
+	s.handle("PUT /dhow/v1/stacks/{name}/needs", s.withPins(s.leading(again, s.withManager(s.applyNeeds))))
+	s.onLeader("DELETE /dhow/v1/stacks/{name}", again, s.removeStack)
 	s.handle("GET /dhow/v1/stacks/{name}/watch", s.watchStack)
-	s.onStacks("POST /dhow/v1/stacks/{name}/control", again, s.controlStack)
-	s.onStacks("POST /dhow/v1/stacks/{name}/scale", again, s.scaleStack)
-	s.onStacks("POST /dhow/v1/stacks/{name}/copies", again, s.copyImages)
+	s.onLeader("POST /dhow/v1/stacks/{name}/control", again, s.controlStack)
+	s.onLeader("POST /dhow/v1/stacks/{name}/scale", again, s.scaleStack)
+	s.onLeader("POST /dhow/v1/stacks/{name}/copies", again, s.copyImages)
 	s.historyRoutes()
 	s.backupRoutes()
 }
-
-func (s *server) onStacks(pattern string, rep repeat, h handler) {
-	s.onLeader(pattern, rep, s.withStacks(h))
-}
-
-func (s *server) withStacks(h handler) handler {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		if s.Stacks == nil {
-			return errNoStacks
-		}
-		return h(w, r)
-	}
-}
-
-var errNoStacks = notYet("stacks: this daemon manages none")
 
 // createFromSpec makes a container from dhow's own noun, for one-off runs of a service.
 func (s *server) createFromSpec(w http.ResponseWriter, r *http.Request) error {
@@ -79,16 +64,16 @@ func (s *server) createThere(w http.ResponseWriter, r *http.Request, ref string,
 	return s.pass(w, r2, p.ID, passing{})
 }
 
-func (s *server) listStacks(w http.ResponseWriter, _ *http.Request) error {
+func (s *server) listStacks(w http.ResponseWriter, _ *http.Request, m Manager) error {
 	out := []api.StackStatus{}
-	for _, st := range s.Stacks.Stacks() {
+	for _, st := range m.Stacks() {
 		out = append(out, s.toStackStatus(&st))
 	}
 	return ok(w, out)
 }
 
-func (s *server) getStack(w http.ResponseWriter, r *http.Request) error {
-	st, err := s.Stacks.Stack(r.PathValue("name"))
+func (s *server) getStack(w http.ResponseWriter, r *http.Request, m Manager) error {
+	st, err := m.Stack(r.PathValue("name"))
 	if err != nil {
 		return err
 	}
@@ -128,7 +113,7 @@ func (s *server) nodesOf(tasks []stack.Task) map[string]api.StackNode {
 	return out
 }
 
-func (s *server) removeStack(w http.ResponseWriter, r *http.Request) error {
+func (s *server) removeStack(w http.ResponseWriter, r *http.Request, m Manager) error {
 	opt := deploy.RemoveOptions{Volumes: flag(r, "volumes")}
 	if names := r.URL.Query().Get("services"); names != "" {
 		opt.Services = strings.Split(names, ",")
@@ -140,10 +125,10 @@ func (s *server) removeStack(w http.ResponseWriter, r *http.Request) error {
 		}
 		opt.Grace = &grace
 	}
-	return noContent(w, s.Stacks.RemoveStack(r.Context(), r.PathValue("name"), opt))
+	return noContent(w, m.RemoveStack(r.Context(), r.PathValue("name"), opt))
 }
 
-func (s *server) controlStack(w http.ResponseWriter, r *http.Request) error {
+func (s *server) controlStack(w http.ResponseWriter, r *http.Request, m Manager) error {
 	var req api.ControlRequest
 	if err := readJSON(w, r, &req); err != nil {
 		return err
@@ -153,21 +138,21 @@ func (s *server) controlStack(w http.ResponseWriter, r *http.Request) error {
 	default:
 		return invalid("action: unknown action %q", req.Action)
 	}
-	return noContent(w, s.Stacks.Control(r.Context(), r.PathValue("name"), req.Action, deploy.ControlOptions{Services: req.Services, Volumes: req.Volumes, Grace: req.Grace}))
+	return noContent(w, m.Control(r.Context(), r.PathValue("name"), req.Action, deploy.ControlOptions{Services: req.Services, Volumes: req.Volumes, Grace: req.Grace}))
 }
 
-func (s *server) copyImages(w http.ResponseWriter, r *http.Request) error {
-	done, err := s.Stacks.CopyImages(r.Context(), r.PathValue("name"))
+func (s *server) copyImages(w http.ResponseWriter, r *http.Request, _ Manager) error {
+	done, err := s.Node.CopyImages(r.Context(), r.PathValue("name"))
 	if err != nil {
 		return err
 	}
 	return ok(w, api.CopiesResponse{Done: done})
 }
 
-func (s *server) scaleStack(w http.ResponseWriter, r *http.Request) error {
+func (s *server) scaleStack(w http.ResponseWriter, r *http.Request, m Manager) error {
 	var req api.ScaleRequest
 	if err := readJSON(w, r, &req); err != nil {
 		return err
 	}
-	return noContent(w, s.Stacks.Scale(r.Context(), r.PathValue("name"), req.Counts))
+	return noContent(w, m.Scale(r.Context(), r.PathValue("name"), req.Counts))
 }

@@ -2,7 +2,7 @@
 // API (1.24 to 1.51, with and without the version prefix) and /dhow/v1.
 //
 // Handlers translate and do nothing else: a request becomes one call of an
-// interface declared in config.go over the nouns of runtime and stack, and the
+// interface that this package declares, over the nouns of runtime and stack, and the
 // answer becomes Docker's JSON. docker's create request and inspect answer are
 // translated in one file each way, tospec.go and toinspect.go.
 //

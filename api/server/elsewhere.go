@@ -47,8 +47,10 @@ func (s *server) elsewhere(r *http.Request, ref string) (place, error) {
 
 // locate asks the cluster's state: this node's copy, or the leader's.
 func (s *server) locate(ctx context.Context, ref string) (stack.Location, bool) {
-	if at, found := s.Cluster.Locate(ref); found {
-		return at, true
+	if m, err := s.Node.Manager(); err == nil {
+		if at, found := m.Locate(ref); found {
+			return at, true
+		}
 	}
 	leader, known := s.Cluster.Leader()
 	if !known || leader == s.Cluster.Self() {

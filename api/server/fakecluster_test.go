@@ -77,7 +77,7 @@ func newFleet(t *testing.T, n int) *fleet {
 		vc := volumestest.Config(t)
 		m.volumes, m.users = volumestest.Open(t, vc), volumestest.NewContainers("app")
 		saves := backup.New(backup.Config{Volumes: m.volumes, Users: m.users, DataDir: vc.DataDir, Engines: map[string]backup.Opener{"file": dirrepo.Open}})
-		h := New(Config{Engine: m.engine, Images: m.images, Networks: &sharedNetworks{f.networks, m}, Volumes: m.volumes, Backups: saves, Stacks: &sharedStacks{f.stacks, m}, Bus: m.engine.Bus, Cluster: m,
+		h := New(Config{Engine: m.engine, Images: m.images, Node: m.node(), Volumes: m.volumes, Backups: saves, Bus: m.engine.Bus, Cluster: m,
 			Facts: Facts{Version: "0.1-test", NodeID: m.id, Hostname: "host" + m.id[4:], DataDir: "/var/lib/dhow", Runtimes: map[string]string{"runc": "runc"}}})
 		m.listen(t, h)
 		port := httptest.NewUnstartedServer(m.behindPort(Forwarded(h, func(r *http.Request) (string, bool) {
@@ -223,7 +223,7 @@ func (m *member) Locate(ref string) (stack.Location, bool) {
 	m.f.mu.Lock()
 	defer m.f.mu.Unlock()
 	at, found := m.f.at[ref]
-	return at, found && !m.worker
+	return at, found
 }
 
 func (m *member) Dial(ctx context.Context, node string) (net.Conn, error) {
@@ -380,10 +380,6 @@ func (m *member) RestoreSnapshot(_ context.Context, r io.Reader) error {
 	return err
 }
 
-func (m *member) InspectSnapshot(context.Context, io.Reader) (cluster.SnapshotInfo, error) {
-	return cluster.SnapshotInfo{Cluster: "cluster1", Index: 42, Nodes: 3}, nil
-}
-
 // sharedStacks refuses writes on nodes that do not lead, as consensus does.
 type sharedStacks struct {
 	*fakeStacks
@@ -391,6 +387,9 @@ type sharedStacks struct {
 }
 
 func (s *sharedStacks) Deploy(ctx context.Context, d deploy.Request) (*plan.Plan, uint64, error) {
+	if s.m == nil {
+		return s.fakeStacks.Deploy(ctx, d)
+	}
 	if leader, _ := s.m.Leader(); leader != s.m.id {
 		return nil, 0, fmt.Errorf("apply: %w", cluster.ErrNotLeader)
 	}
@@ -403,7 +402,7 @@ func (s *sharedStacks) Deploy(ctx context.Context, d deploy.Request) (*plan.Plan
 }
 
 func (s *sharedStacks) RemoveStack(ctx context.Context, name string, opt deploy.RemoveOptions) error {
-	if err := s.fakeStacks.RemoveStack(ctx, name, opt); err != nil || s.m.onPut == nil {
+	if err := s.fakeStacks.RemoveStack(ctx, name, opt); err != nil || s.m == nil || s.m.onPut == nil {
 		return err
 	}
 	return s.m.onPut()

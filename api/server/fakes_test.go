@@ -37,7 +37,7 @@ func newWorld(t *testing.T) *world {
 	t.Helper()
 	w := &world{engine: &echoEngine{Fake: runtimetest.NewFake(), ended: map[string]bool{}}, images: newFakeImages(), networks: newFakeNetworks(), stacks: newFakeStacks()}
 	w.socket = filepath.Join(shortDir(t), "dhow.sock")
-	w.serve(t, Config{Engine: w.engine, Images: w.images, Networks: w.networks, Volumes: volumestest.New(t), Stacks: w.stacks, Bus: w.engine.Bus,
+	w.serve(t, Config{Engine: w.engine, Images: w.images, Node: w.standalone(w.networks), Volumes: volumestest.New(t), Bus: w.engine.Bus,
 		Facts: Facts{Version: "0.1-test", NodeID: "node1", Hostname: "host1", DataDir: "/var/lib/dhow", Runtimes: map[string]string{"runc": "runc"}}})
 	return w
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
@@ -172,3 +173,43 @@ func (f *fakeStacks) ClaimVolume(_ context.Context, name, node string) error {
 }
 
 func (f *fakeStacks) AwaitVolume(context.Context, string, string) error { return nil }
+
+// fakeNode implements Node. It is a worker if manager is nil.
+type fakeNode struct {
+	*fakeStacks
+	*fakeNetworks
+	manager Manager
+}
+
+func (n fakeNode) Manager() (Manager, error) {
+	if n.manager == nil {
+		return nil, fmt.Errorf("this node is a worker: %w", cluster.ErrNotLeader)
+	}
+	return n.manager, nil
+}
+
+// fakeManager implements Manager. member is nil for a server without a Cluster.
+type fakeManager struct {
+	*sharedStacks
+	networkManager
+	noFiles
+	*member
+}
+
+// noFiles is a fileManager that lists nothing and supports no other call.
+type noFiles struct{ fileManager }
+
+func (noFiles) Files(string) []stack.Secret { return nil }
+
+// standalone returns the Node of a server without a Cluster.
+func (w *world) standalone(networks networkManager) Node {
+	return fakeNode{w.stacks, w.networks, fakeManager{sharedStacks: &sharedStacks{fakeStacks: w.stacks}, networkManager: networks}}
+}
+
+func (m *member) node() Node {
+	n := fakeNode{fakeStacks: m.f.stacks, fakeNetworks: m.f.networks}
+	if !m.worker {
+		n.manager = fakeManager{sharedStacks: &sharedStacks{m.f.stacks, m}, networkManager: &sharedNetworks{m.f.networks, m}, member: m}
+	}
+	return n
+}

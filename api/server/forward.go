@@ -61,8 +61,8 @@ func Forwarded(h http.Handler, peer func(*http.Request) (node string, known bool
 func forwarded(r *http.Request) bool { return r.Context().Value(forwardedKey{}) != nil }
 
 // onLeader registers a handler of the cluster's state: it runs on the node that leads.
-func (s *server) onLeader(pattern string, rep repeat, h handler) {
-	s.handle(pattern, s.leading(rep, h))
+func (s *server) onLeader(pattern string, rep repeat, h managerHandler) {
+	s.handle(pattern, s.leading(rep, s.withManager(h)))
 }
 
 // leading makes h run on the node that leads, wherever a request arrives.
@@ -191,7 +191,7 @@ func (s *server) settle(r *http.Request) func([]byte) {
 		ctx, cancel := context.WithTimeout(r.Context(), downTime)
 		defer cancel()
 		for {
-			if _, here := s.Networks.Network(made.ID); here || !wait(ctx, nil) {
+			if _, here := s.Node.Network(made.ID); here || !wait(ctx, nil) {
 				return
 			}
 		}
@@ -234,7 +234,7 @@ func wait(ctx context.Context, changed <-chan struct{}) bool {
 // leadHere runs h on this node, which leads.
 func (s *server) leadHere(w http.ResponseWriter, r *http.Request, rep repeat, h handler) error {
 	if rep == read {
-		if err := s.Cluster.Verify(r.Context()); err != nil {
+		if err := s.verify(r.Context()); err != nil {
 			return err
 		}
 	}
@@ -301,7 +301,11 @@ func (s *server) managers() []string {
 func (s *server) sayConsistency(w http.ResponseWriter, kind string) {
 	h := w.Header()
 	h.Set(api.ConsistencyHeader, kind)
-	h.Set(api.IndexHeader, strconv.FormatUint(s.Cluster.Index(), 10))
+	var index uint64 // 0 on a worker
+	if m, err := s.Node.Manager(); err == nil {
+		index = m.Index()
+	}
+	h.Set(api.IndexHeader, strconv.FormatUint(index, 10))
 	if leader, known := s.Cluster.Leader(); known {
 		h.Set(api.LeaderHeader, leader)
 	} else {

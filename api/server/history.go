@@ -9,12 +9,12 @@ import (
 )
 
 func (s *server) historyRoutes() {
-	s.onStacks("GET /dhow/v1/stacks/{name}/history", read, s.stackHistory)
-	s.handle("POST /dhow/v1/stacks/{name}/rollback", s.withNode(s.leading(again, s.withStacks(s.rollbackStack))))
+	s.onLeader("GET /dhow/v1/stacks/{name}/history", read, s.stackHistory)
+	s.handle("POST /dhow/v1/stacks/{name}/rollback", s.withNode(s.leading(again, s.withManager(s.rollbackStack))))
 }
 
-func (s *server) stackHistory(w http.ResponseWriter, r *http.Request) error {
-	revs, err := s.Stacks.History(r.PathValue("name"))
+func (s *server) stackHistory(w http.ResponseWriter, r *http.Request, m Manager) error {
+	revs, err := m.History(r.PathValue("name"))
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (s *server) withNode(next handler) handler {
 	}
 }
 
-func (s *server) rollbackStack(w http.ResponseWriter, r *http.Request) error {
+func (s *server) rollbackStack(w http.ResponseWriter, r *http.Request, m Manager) error {
 	var req api.RollbackRequest
 	if err := readJSON(w, r, &req); err != nil {
 		return err
@@ -49,7 +49,7 @@ func (s *server) rollbackStack(w http.ResponseWriter, r *http.Request) error {
 	if req.To == 0 {
 		return invalid("to: the number of a revision, from 1 on; GET history lists them")
 	}
-	p, index, err := s.Stacks.Rollback(r.Context(), r.PathValue("name"), deploy.RollbackOptions{
+	p, index, err := m.Rollback(r.Context(), r.PathValue("name"), deploy.RollbackOptions{
 		To: req.To, DryRun: req.DryRun, Grace: req.Grace, Node: s.asked(r, req.Node)})
 	if err != nil {
 		return err

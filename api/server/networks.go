@@ -53,26 +53,26 @@ func (s *server) networks(w http.ResponseWriter, r *http.Request) []stack.Networ
 
 func (s *server) replicatedNetworks(w http.ResponseWriter, r *http.Request) []stack.Network {
 	if s.alone(r) {
-		return s.Networks.Networks()
+		return s.Node.Networks()
 	}
 	kind := "stale"
 	defer func() { s.sayConsistency(w, kind) }()
 	leader, known := s.Cluster.Leader()
 	if stale, err := wantsStale(r); stale || err != nil || !known {
-		return s.Networks.Networks()
+		return s.Node.Networks()
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), downTime)
 	defer cancel()
 	var all []stack.Network
 	if leader == s.Cluster.Self() {
-		if s.Cluster.Verify(ctx) == nil {
+		if s.verify(ctx) == nil {
 			kind = "consistent"
 		}
 	} else if s.fetch(ctx, leader, "/dhow/v1/networks", &all) == nil {
 		kind = "consistent"
 		return all
 	}
-	return s.Networks.Networks()
+	return s.Node.Networks()
 }
 
 // network finds one by name, ID or unique beginning of an ID.
@@ -218,7 +218,7 @@ type createNetworkRequest struct {
 	CheckDuplicate bool // names have always been unique here
 }
 
-func (s *server) createNetwork(w http.ResponseWriter, r *http.Request) error {
+func (s *server) createNetwork(w http.ResponseWriter, r *http.Request, m Manager) error {
 	var req createNetworkRequest
 	if err := readJSON(w, r, &req); err != nil {
 		return err
@@ -230,10 +230,10 @@ func (s *server) createNetwork(w http.ResponseWriter, r *http.Request) error {
 	if isBuiltin(n.Name) || n.Name == "default" {
 		return say(runtime.ErrForbidden, "operation is not permitted on predefined %s network", n.Name)
 	}
-	if _, taken := s.Networks.Network(n.Name); taken {
+	if _, taken := s.Node.Network(n.Name); taken {
 		return say(runtime.ErrConflict, "network with name %s already exists", n.Name)
 	}
-	made, err := s.Networks.CreateNetwork(r.Context(), n)
+	made, err := m.CreateNetwork(r.Context(), n)
 	if err != nil {
 		return err
 	}
@@ -290,7 +290,7 @@ func toSubnet(c network.IPAMConfig) stack.Subnet {
 	return sub
 }
 
-func (s *server) removeNetwork(w http.ResponseWriter, r *http.Request) error {
+func (s *server) removeNetwork(w http.ResponseWriter, r *http.Request, m Manager) error {
 	n, err := s.network(w, r, r.PathValue("id"))
 	if err != nil {
 		return err
@@ -305,7 +305,7 @@ func (s *server) removeNetwork(w http.ResponseWriter, r *http.Request) error {
 	if names := s.usersElsewhere(r, n.ID, used[n.Name]); len(names) > 0 {
 		return say(runtime.ErrForbidden, "error while removing network: network %s has active endpoints (%s)", n.Name, strings.Join(names, ", "))
 	}
-	return noContent(w, s.Networks.RemoveNetwork(r.Context(), n.ID))
+	return noContent(w, m.RemoveNetwork(r.Context(), n.ID))
 }
 
 // usersElsewhere are the names of the containers that live in a network: those
@@ -332,7 +332,7 @@ func (s *server) usersElsewhere(r *http.Request, id string, here []runtime.Conta
 	return names
 }
 
-func (s *server) pruneNetworks(w http.ResponseWriter, r *http.Request) error {
+func (s *server) pruneNetworks(w http.ResponseWriter, r *http.Request, m Manager) error {
 	f, err := readFilters(r, "label", "label!", "until")
 	if err != nil {
 		return err
@@ -346,7 +346,7 @@ func (s *server) pruneNetworks(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	p, report := pruning{server: s}, network.PruneReport{NetworksDeleted: []string{}}
-	for _, n := range s.Networks.Networks() {
+	for _, n := range s.Node.Networks() {
 		young := !until.IsZero() && time.Unix(0, n.Created).After(until)
 		if isBuiltin(n.Name) || n.Stack != "" || len(used[n.Name]) > 0 || !f.labels(n.Labels) || young {
 			continue // a stack's networks live and go with it
@@ -354,7 +354,7 @@ func (s *server) pruneNetworks(w http.ResponseWriter, r *http.Request) error {
 		if len(s.usersElsewhere(r, n.ID, nil)) > 0 {
 			continue
 		}
-		if p.removed(n.Name, s.Networks.RemoveNetwork(r.Context(), n.ID)) {
+		if p.removed(n.Name, m.RemoveNetwork(r.Context(), n.ID)) {
 			report.NetworksDeleted = append(report.NetworksDeleted, n.Name)
 		}
 	}

@@ -41,7 +41,11 @@ func (s *server) networkView(r *http.Request, n *stack.Network) (v stack.Network
 			return v, true
 		}
 	}
-	v, err := s.Networks.NetworkView(n.ID)
+	m, err := s.Node.Manager()
+	if err != nil {
+		return v, false
+	}
+	v, err = m.NetworkView(n.ID)
 	return v, err == nil
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-func (s *server) listNodes(w http.ResponseWriter, r *http.Request) error {
+func (s *server) listNodes(w http.ResponseWriter, r *http.Request, m Manager) error {
 	f, err := readFilters(r, "id", "label", "membership", "name", "node.label", "role")
 	if err != nil {
 		return err
@@ -25,7 +25,7 @@ func (s *server) listNodes(w http.ResponseWriter, r *http.Request) error {
 			return invalid("invalid role filter: '%s'", role)
 		}
 	}
-	all, err := s.Cluster.Nodes(r.Context())
+	all, err := m.Nodes(r.Context())
 	if err != nil {
 		return err
 	}
@@ -48,15 +48,15 @@ func roleOf(n *stack.Node) stack.Role {
 	return n.Role
 }
 
-func (s *server) getNode(w http.ResponseWriter, r *http.Request) error {
-	n, err := s.Cluster.Node(r.Context(), r.PathValue("id"))
+func (s *server) getNode(w http.ResponseWriter, r *http.Request, m Manager) error {
+	n, err := m.Node(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
 	return ok(w, toNode(&n))
 }
 
-func (s *server) updateNode(w http.ResponseWriter, r *http.Request) error {
+func (s *server) updateNode(w http.ResponseWriter, r *http.Request, m Manager) error {
 	var req swarm.NodeSpec
 	if err := readJSON(w, r, &req); err != nil {
 		return err
@@ -75,15 +75,15 @@ func (s *server) updateNode(w http.ResponseWriter, r *http.Request) error {
 	if spec.Availability, err = toAvailability(req.Availability); err != nil {
 		return err
 	}
-	if err := s.Cluster.UpdateNode(r.Context(), r.PathValue("id"), version, spec); err != nil {
+	if err := m.UpdateNode(r.Context(), r.PathValue("id"), version, spec); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusOK)
 	return nil
 }
 
-func (s *server) removeNode(w http.ResponseWriter, r *http.Request) error {
-	if err := s.Cluster.RemoveNode(r.Context(), r.PathValue("id"), flag(r, "force")); err != nil {
+func (s *server) removeNode(w http.ResponseWriter, r *http.Request, m Manager) error {
+	if err := m.RemoveNode(r.Context(), r.PathValue("id"), flag(r, "force")); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusOK)
@@ -152,10 +152,11 @@ func (s *server) describeSwarm(ctx context.Context, out *system.Info) {
 	for _, m := range local.Managers {
 		sw.RemoteManagers = append(sw.RemoteManagers, swarm.Peer{NodeID: m.ID, Addr: m.Addr})
 	}
-	if !local.Manager {
+	m, err := s.Node.Manager()
+	if err != nil {
 		return
 	}
-	if nodes, err := s.Cluster.Nodes(ctx); err == nil { // of this node's copy: info never waits
+	if nodes, err := m.Nodes(ctx); err == nil { // of this node's copy: info never waits
 		sw.Nodes = len(nodes)
 		for i := range nodes {
 			if roleOf(&nodes[i].Node) == stack.RoleManager {
@@ -163,7 +164,7 @@ func (s *server) describeSwarm(ctx context.Context, out *system.Info) {
 			}
 		}
 	}
-	if c, err := s.Cluster.Swarm(ctx); err == nil {
+	if c, err := m.Swarm(ctx); err == nil {
 		info := toClusterInfo(&c)
 		sw.Cluster = &info
 	}

@@ -55,7 +55,8 @@ func TestPruneGoesOn(t *testing.T) {
 		}
 	}
 	w.socket += "2"
-	w.serve(t, Config{Engine: stuckEngine{w.engine, "a-stuck"}, Images: w.images, Networks: networks, Volumes: volumestest.New(t), Stacks: w.stacks, Bus: w.engine.Bus})
+	w.networks = networks.fakeNetworks
+	w.serve(t, Config{Engine: stuckEngine{w.engine, "a-stuck"}, Images: w.images, Node: w.standalone(networks), Volumes: volumestest.New(t), Bus: w.engine.Bus})
 	c, err := client.Dial(w.socket)
 	if err != nil {
 		t.Fatal(err)

@@ -9,9 +9,9 @@ import (
 
 // secretsOf lists the secrets or configs of all stacks and those made by hand, in one shape: Docker's
 // two differ in no field that is filled here. Their content is told to nobody.
-func (s *server) secretsOf(configs bool) []swarm.Secret {
+func secretsOf(m Manager, configs bool) []swarm.Secret {
 	out := []swarm.Secret{}
-	for _, st := range s.Stacks.Stacks() {
+	for _, st := range m.Stacks() {
 		add := func(name string, external bool, labels map[string]string) {
 			if !external {
 				out = append(out, swarm.Secret{ID: objectID(kindOf(configs), name), Meta: meta(st.Index, st.Created, st.Updated),
@@ -29,11 +29,9 @@ func (s *server) secretsOf(configs bool) []swarm.Secret {
 			}
 		}
 	}
-	if keeper, ok := s.Stacks.(fileKeeper); ok {
-		for _, one := range keeper.Files(kindOf(configs)) {
-			out = append(out, swarm.Secret{ID: objectID(kindOf(configs), one.Name), Spec: swarm.SecretSpec{
-				Annotations: swarm.Annotations{Name: one.Name, Labels: mergeLabels(one.Labels, nil)}}})
-		}
+	for _, one := range m.Files(kindOf(configs)) {
+		out = append(out, swarm.Secret{ID: objectID(kindOf(configs), one.Name), Spec: swarm.SecretSpec{
+			Annotations: swarm.Annotations{Name: one.Name, Labels: mergeLabels(one.Labels, nil)}}})
 	}
 	sort.Slice(out, func(i, j int) bool { return out[i].Spec.Name < out[j].Spec.Name })
 	return out
@@ -46,14 +44,14 @@ func kindOf(configs bool) string {
 	return "secret"
 }
 
-func (s *server) listSecrets(configs bool) handler {
-	return func(w http.ResponseWriter, r *http.Request) error {
+func (s *server) listSecrets(configs bool) managerHandler {
+	return func(w http.ResponseWriter, r *http.Request, m Manager) error {
 		f, err := readFilters(r, "id", "label", "name", "names")
 		if err != nil {
 			return err
 		}
 		out := []swarm.Secret{}
-		for _, one := range s.secretsOf(configs) {
+		for _, one := range secretsOf(m, configs) {
 			if f.prefix("id", one.ID) && f.prefix("name", one.Spec.Name) && f.exact("names", one.Spec.Name) && f.labels(one.Spec.Labels) {
 				out = append(out, one)
 			}
@@ -62,9 +60,9 @@ func (s *server) listSecrets(configs bool) handler {
 	}
 }
 
-func (s *server) getSecret(configs bool) handler {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		for _, one := range s.secretsOf(configs) {
+func (s *server) getSecret(configs bool) managerHandler {
+	return func(w http.ResponseWriter, r *http.Request, m Manager) error {
+		for _, one := range secretsOf(m, configs) {
 			if ref := r.PathValue("id"); one.ID == ref || one.Spec.Name == ref {
 				return ok(w, one)
 			}

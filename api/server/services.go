@@ -31,13 +31,13 @@ func objectID(kind, name string) string {
 // serviceName is how Docker's tools show a service of a stack.
 func serviceName(stackName, service string) string { return stackName + "_" + service }
 
-func (s *server) listServices(w http.ResponseWriter, r *http.Request) error {
+func (s *server) listServices(w http.ResponseWriter, r *http.Request, m Manager) error {
 	f, err := readFilters(r, "id", "label", "mode", "name", "runtime")
 	if err != nil {
 		return err
 	}
 	out, ids := []swarm.Service{}, s.networkIDs()
-	for _, st := range s.Stacks.Stacks() {
+	for _, st := range m.Stacks() {
 		for i := range st.Services {
 			svc := toService(&st, &st.Services[i], ids, flag(r, "status"))
 			if f.prefix("id", svc.ID) && f.prefix("name", svc.Spec.Name) && f.labels(svc.Spec.Labels) &&
@@ -61,11 +61,11 @@ func modeOf(svc *swarm.Service) string {
 	return "replicated"
 }
 
-func (s *server) getService(w http.ResponseWriter, r *http.Request) error {
+func (s *server) getService(w http.ResponseWriter, r *http.Request, m Manager) error {
 	ref := r.PathValue("id")
 	var found []swarm.Service
 	ids := s.networkIDs()
-	for _, st := range s.Stacks.Stacks() {
+	for _, st := range m.Stacks() {
 		for i := range st.Services {
 			svc := toService(&st, &st.Services[i], ids, false)
 			if svc.ID == ref || svc.Spec.Name == ref {
@@ -88,7 +88,7 @@ func (s *server) getService(w http.ResponseWriter, r *http.Request) error {
 // networkIDs are the IDs of the networks by name.
 func (s *server) networkIDs() map[string]string {
 	out := map[string]string{}
-	for _, n := range s.Networks.Networks() {
+	for _, n := range s.Node.Networks() {
 		out[n.Name] = n.ID
 	}
 	return out
@@ -166,7 +166,7 @@ func toTaskSpec(spec *stack.Service, image string) swarm.TaskSpec {
 	return out
 }
 
-func (s *server) listTasks(w http.ResponseWriter, r *http.Request) error {
+func (s *server) listTasks(w http.ResponseWriter, r *http.Request, m Manager) error {
 	f, err := readFilters(r, "desired-state", "id", "label", "name", "node", "service", "_up-to-date")
 	if err != nil {
 		return err
@@ -177,7 +177,7 @@ func (s *server) listTasks(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	out, down := []swarm.Task{}, s.downNodes()
-	for _, st := range s.Stacks.Stacks() {
+	for _, st := range m.Stacks() {
 		for i := range st.Tasks {
 			t := toTask(&st, &st.Tasks[i], down)
 			svc := serviceName(st.Stack.Name, st.Tasks[i].Service)
@@ -192,9 +192,9 @@ func (s *server) listTasks(w http.ResponseWriter, r *http.Request) error {
 	return ok(w, out)
 }
 
-func (s *server) getTask(w http.ResponseWriter, r *http.Request) error {
+func (s *server) getTask(w http.ResponseWriter, r *http.Request, m Manager) error {
 	ref := r.PathValue("id")
-	for _, st := range s.Stacks.Stacks() {
+	for _, st := range m.Stacks() {
 		for i := range st.Tasks {
 			if st.Tasks[i].ID == ref {
 				return ok(w, toTask(&st, &st.Tasks[i], s.downNodes()))

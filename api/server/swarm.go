@@ -88,8 +88,8 @@ func (s *server) leaveSwarm(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func (s *server) getSwarm(w http.ResponseWriter, r *http.Request) error {
-	sw, err := s.Cluster.Swarm(r.Context())
+func (s *server) getSwarm(w http.ResponseWriter, r *http.Request, m Manager) error {
+	sw, err := m.Swarm(r.Context())
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (s *server) getSwarm(w http.ResponseWriter, r *http.Request) error {
 }
 
 // updateSwarm changes the settings, the join tokens, the CA, or several of them.
-func (s *server) updateSwarm(w http.ResponseWriter, r *http.Request) error {
+func (s *server) updateSwarm(w http.ResponseWriter, r *http.Request, m Manager) error {
 	var spec swarm.Spec
 	if err := readJSON(w, r, &spec); err != nil {
 		return err
@@ -109,7 +109,7 @@ func (s *server) updateSwarm(w http.ResponseWriter, r *http.Request) error {
 	if flag(r, "rotateManagerUnlockKey") || spec.EncryptionConfig.AutoLockManagers {
 		return notYet("not offered yet: locking managers (autolock)")
 	}
-	now, err := s.Cluster.Swarm(r.Context())
+	now, err := m.Swarm(r.Context())
 	if err != nil {
 		return err
 	}
@@ -118,11 +118,11 @@ func (s *server) updateSwarm(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	rotate := cluster.RotateTokens{Worker: flag(r, "rotateWorkerToken"), Manager: flag(r, "rotateManagerToken")}
-	if err := s.Cluster.UpdateSwarm(r.Context(), version, set, rotate); err != nil {
+	if err := m.UpdateSwarm(r.Context(), version, set, rotate); err != nil {
 		return err
 	}
 	if ca := &spec.CAConfig; ca.ForceRotate > 0 || ca.SigningCACert != "" {
-		if err := s.Cluster.RotateCA(r.Context(), cluster.RotateCA{Cert: []byte(ca.SigningCACert), Key: []byte(ca.SigningCAKey)}); err != nil {
+		if err := m.RotateCA(r.Context(), cluster.RotateCA{Cert: []byte(ca.SigningCACert), Key: []byte(ca.SigningCAKey)}); err != nil {
 			return err
 		}
 	}

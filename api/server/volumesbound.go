@@ -16,68 +16,45 @@ import (
 // Who makes, fills or removes one tells it before a person has the answer: the
 // next command may start a service that needs the volume.
 
-// volumePlaces is what a Stacks knows of volumes' nodes.
-type volumePlaces interface {
-	// VolumeNode is the node that a volume is bound to; "": none.
-	VolumeNode(name string) string
-	// BindVolume takes in that a volume's content was brought to a node; made
-	// says that it had none of this name.
-	BindVolume(ctx context.Context, name, node string, made bool) error
-	// ClaimVolume binds a volume that a node is about to make, unless another node has it.
-	ClaimVolume(ctx context.Context, name, node string) error
-	// AwaitVolume returns when it is known that a node has a volume.
-	AwaitVolume(ctx context.Context, name, node string) error
-}
-
 func (s *server) boundRoutes() {
 	const path = " /dhow/v1/volumes/{name}/node"
-	s.onStacks("GET"+path, read, s.withPlaces(s.getVolumeNode))
-	s.onStacks("PUT"+path, again, s.withPlaces(s.putVolumeNode))
-	s.onStacks("DELETE"+path, again, s.forgetVolume)
-}
-
-func (s *server) withPlaces(h func(http.ResponseWriter, *http.Request, volumePlaces) error) handler {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		p, can := s.Stacks.(volumePlaces)
-		if !can {
-			return notYet("volumes of several nodes")
-		}
-		return h(w, r, p)
-	}
+	s.onLeader("GET"+path, read, s.getVolumeNode)
+	s.onLeader("PUT"+path, again, s.putVolumeNode)
+	s.onLeader("DELETE"+path, again, s.forgetVolume)
 }
 
 // getVolumeNode tells the node of a volume; with has it waits until that node is
 // known to have one of the name.
-func (s *server) getVolumeNode(w http.ResponseWriter, r *http.Request, p volumePlaces) error {
+func (s *server) getVolumeNode(w http.ResponseWriter, r *http.Request, m Manager) error {
 	name := r.PathValue("name")
 	if node := r.URL.Query().Get("has"); node != "" {
-		if err := p.AwaitVolume(r.Context(), name, node); err != nil {
+		if err := m.AwaitVolume(r.Context(), name, node); err != nil {
 			return err
 		}
 	}
-	return ok(w, api.VolumePlace{Node: p.VolumeNode(name)})
+	return ok(w, api.VolumePlace{Node: m.VolumeNode(name)})
 }
 
-func (s *server) putVolumeNode(w http.ResponseWriter, r *http.Request, p volumePlaces) error {
+func (s *server) putVolumeNode(w http.ResponseWriter, r *http.Request, m Manager) error {
 	if flag(r, "claim") { // an older manager does nothing then
-		return noContent(w, p.ClaimVolume(r.Context(), r.PathValue("name"), r.URL.Query().Get("node")))
+		return noContent(w, m.ClaimVolume(r.Context(), r.PathValue("name"), r.URL.Query().Get("node")))
 	}
-	return noContent(w, p.BindVolume(r.Context(), r.PathValue("name"), r.URL.Query().Get("node"), flag(r, "made")))
+	return noContent(w, m.BindVolume(r.Context(), r.PathValue("name"), r.URL.Query().Get("node"), flag(r, "made")))
 }
 
 // forgetVolume drops a volume's node; when the request names one, only that.
-func (s *server) forgetVolume(w http.ResponseWriter, r *http.Request) error {
+func (s *server) forgetVolume(w http.ResponseWriter, r *http.Request, m Manager) error {
 	name, node := r.PathValue("name"), r.URL.Query().Get("node")
-	if p, can := s.Stacks.(volumePlaces); can && node != "" && p.VolumeNode(name) != node {
+	if node != "" && m.VolumeNode(name) != node {
 		return noContent(w, nil)
 	}
-	return noContent(w, s.Stacks.ForgetVolume(r.Context(), name))
+	return noContent(w, m.ForgetVolume(r.Context(), name))
 }
 
 // askLeader has the manager that leads do something about a volume's node: here
 // when that is this one, else by a request. It waits for a leader for a while.
-func (s *server) askLeader(ctx context.Context, method, name string, q url.Values, out any, here func(ctx context.Context) error) error {
-	if s.Cluster == nil || s.Stacks == nil {
+func (s *server) askLeader(ctx context.Context, method, name string, q url.Values, out any, here func(ctx context.Context, m Manager) error) error {
+	if s.Cluster == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderPatience)
@@ -86,7 +63,10 @@ func (s *server) askLeader(ctx context.Context, method, name string, q url.Value
 		changed := s.Cluster.LeaderChanged()
 		err := fmt.Errorf("no manager leads: %w", cluster.ErrNotLeader)
 		if leader, known := s.Cluster.Leader(); known && leader == s.Cluster.Self() {
-			err = here(ctx)
+			var m Manager
+			if m, err = s.Node.Manager(); err == nil {
+				err = here(ctx, m)
+			}
 		} else if known {
 			err = s.order(ctx, leader, method, "/dhow/v1/volumes/"+url.PathEscape(name)+"/node?"+q.Encode(), out)
 		}
@@ -108,11 +88,11 @@ func definite(err error) bool {
 
 // forget has the leader forget that a volume was on a node; "": wherever it was.
 func (s *server) forget(ctx context.Context, name, node string) error {
-	err := s.askLeader(context.WithoutCancel(ctx), http.MethodDelete, name, url.Values{"node": {node}}, nil, func(ctx context.Context) error {
-		if p, can := s.Stacks.(volumePlaces); can && node != "" && p.VolumeNode(name) != node {
+	err := s.askLeader(context.WithoutCancel(ctx), http.MethodDelete, name, url.Values{"node": {node}}, nil, func(ctx context.Context, m Manager) error {
+		if node != "" && m.VolumeNode(name) != node {
 			return nil
 		}
-		return s.Stacks.ForgetVolume(ctx, name)
+		return m.ForgetVolume(ctx, name)
 	})
 	if errors.Is(err, runtime.ErrNotFound) {
 		return nil
@@ -126,10 +106,8 @@ func (s *server) boundTo(ctx context.Context, name string) (string, error) {
 		return "", nil // nobody is waited for to read
 	}
 	var at api.VolumePlace
-	err := s.askLeader(ctx, http.MethodGet, name, nil, &at, func(context.Context) error {
-		if p, can := s.Stacks.(volumePlaces); can {
-			at.Node = p.VolumeNode(name)
-		}
+	err := s.askLeader(ctx, http.MethodGet, name, nil, &at, func(_ context.Context, m Manager) error {
+		at.Node = m.VolumeNode(name)
 		return nil
 	})
 	return at.Node, err
@@ -146,11 +124,8 @@ func (s *server) bind(ctx context.Context, name string, at site) (warnings []str
 	if !at.found {
 		q.Set("made", "1")
 	}
-	err = s.askLeader(context.WithoutCancel(ctx), http.MethodPut, name, q, nil, func(ctx context.Context) error {
-		if p, can := s.Stacks.(volumePlaces); can {
-			return p.BindVolume(ctx, name, node, !at.found)
-		}
-		return nil
+	err = s.askLeader(context.WithoutCancel(ctx), http.MethodPut, name, q, nil, func(ctx context.Context, m Manager) error {
+		return m.BindVolume(ctx, name, node, !at.found)
 	})
 	switch {
 	case err == nil:
@@ -169,11 +144,8 @@ func (s *server) claim(ctx context.Context, name string) error {
 		return nil
 	}
 	self := s.Cluster.Self()
-	err := s.askLeader(ctx, http.MethodPut, name, url.Values{"node": {self}, "claim": {"1"}}, nil, func(ctx context.Context) error {
-		if p, can := s.Stacks.(volumePlaces); can {
-			return p.ClaimVolume(ctx, name, self)
-		}
-		return nil
+	err := s.askLeader(ctx, http.MethodPut, name, url.Values{"node": {self}, "claim": {"1"}}, nil, func(ctx context.Context, m Manager) error {
+		return m.ClaimVolume(ctx, name, self)
 	})
 	if err != nil && !errors.Is(err, runtime.ErrConflict) {
 		s.log.Warn("the managers do not know of a volume yet", "volume", name, "node", self, "error", err)
@@ -207,11 +179,8 @@ func (s *server) await(ctx context.Context, name, node string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, downTime)
 	defer cancel()
-	err := s.askLeader(ctx, http.MethodGet, name, url.Values{"has": {node}}, nil, func(ctx context.Context) error {
-		if p, can := s.Stacks.(volumePlaces); can {
-			return p.AwaitVolume(ctx, name, node)
-		}
-		return nil
+	err := s.askLeader(ctx, http.MethodGet, name, url.Values{"has": {node}}, nil, func(ctx context.Context, m Manager) error {
+		return m.AwaitVolume(ctx, name, node)
 	})
 	if err != nil {
 		s.log.Warn("the managers may not know of a volume yet", "volume", name, "node", node, "error", err)

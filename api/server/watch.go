@@ -23,9 +23,6 @@ import (
 // The lines come from the node that leads; when another takes over, they go on
 // from there, with a line that has everything.
 func (s *server) watchStack(w http.ResponseWriter, r *http.Request) error {
-	if s.Stacks == nil {
-		return errNoStacks
-	}
 	out := &lineWriter{w: w}
 	stale, err := wantsStale(r)
 	if err != nil {
@@ -85,9 +82,13 @@ func (l *lineWriter) last(end api.WatchEnd) error {
 
 // watchHere sends lines from this node's state. Its end without an error is that of ctx or of the client.
 func (s *server) watchHere(ctx context.Context, name string, out *lineWriter) error {
-	changed := s.Stacks.Changed()
-	st, news, err := s.Stacks.StackSince(name, 0)
 	for sent := uint64(0); ; {
+		changed := s.Node.Changed()
+		m, err := s.Node.Manager()
+		if err != nil {
+			return err
+		}
+		st, news, err := m.StackSince(name, sent)
 		if err != nil {
 			return err
 		}
@@ -106,14 +107,12 @@ func (s *server) watchHere(ctx context.Context, name string, out *lineWriter) er
 			return nil
 		case <-changed:
 		}
-		changed = s.Stacks.Changed()
-		st, news, err = s.Stacks.StackSince(name, sent)
 	}
 }
 
 // watchLeading is watchHere for as long as this node leads.
 func (s *server) watchLeading(r *http.Request, out *lineWriter) error {
-	if err := s.Cluster.Verify(r.Context()); err != nil {
+	if err := s.verify(r.Context()); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(r.Context())

@@ -137,7 +137,7 @@ func joined(t *testing.T, token func(cluster.Swarm) string) (first, second *host
 	if _, err := first.node.Init(t.Context(), cluster.InitOptions{Listen: first.listen()}); err != nil {
 		t.Skipf("SKIPPED: this machine cannot listen on %s: %v", first.listen(), err)
 	}
-	swarm, err := first.node.Swarm(t.Context())
+	swarm, err := first.node.Manager().Swarm(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -163,7 +163,7 @@ func ids(d *stack.Directory) string {
 // away is forgotten when it is back.
 func TestContainersEnterNetworksFromAnyNode(t *testing.T) {
 	one, two := managerAndWorker(t)
-	if _, err := one.node.CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true}); err != nil {
+	if _, err := one.node.Manager().CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true}); err != nil {
 		t.Fatal(err)
 	}
 	enter := func(h *host, id, name string) (stack.Endpoint, error) {
@@ -217,7 +217,7 @@ func TestContainersEnterNetworksFromAnyNode(t *testing.T) {
 // answers knows what it knew, and says so when a container asks for more.
 func TestDirectoriesAreThereWithoutManagers(t *testing.T) {
 	one, two := managerAndWorker(t)
-	if _, err := one.node.CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true}); err != nil {
+	if _, err := one.node.Manager().CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := two.node.EnterNetwork(t.Context(), stack.Endpoint{ID: "c1", Network: "front", Name: "first"}); err != nil {
@@ -257,7 +257,7 @@ func TestDirectoriesAreThereWithoutManagers(t *testing.T) {
 // although its replica of the state has no leader yet to say what counts.
 func TestAManagerThatIsBehindKnowsItsNetworks(t *testing.T) {
 	one, two := joined(t, func(s cluster.Swarm) string { return s.ManagerToken })
-	front, err := one.node.CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true})
+	front, err := one.node.Manager().CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -281,7 +281,7 @@ func TestAManagerThatIsBehindKnowsItsNetworks(t *testing.T) {
 func TestNodesReportTheirLinks(t *testing.T) {
 	one, two := managerAndWorker(t)
 	of := func(h *host) (n cluster.NodeStatus) {
-		n, err := one.node.Node(t.Context(), h.node.Self())
+		n, err := one.node.Manager().Node(t.Context(), h.node.Self())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,7 @@ import (
 // An attach during a sync must reach the leader after the list that lacks it.
 func TestAttachDuringSyncIsKept(t *testing.T) {
 	one, two := managerAndWorker(t)
-	if _, err := one.node.CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true}); err != nil {
+	if _, err := one.node.Manager().CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true}); err != nil {
 		t.Fatal(err)
 	}
 	two.stop()
@@ -66,7 +66,7 @@ func (h *host) endpoint(of *host, id, network string) string {
 // address. A detached container stays detached.
 func TestMissingAttachmentIsRestored(t *testing.T) {
 	one, two := managerAndWorker(t)
-	if _, err := one.node.CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true}); err != nil {
+	if _, err := one.node.Manager().CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true}); err != nil {
 		t.Fatal(err)
 	}
 	had := map[string]string{}

@@ -71,19 +71,21 @@ const copyCallTimeout = 5 * time.Second
 // CopyImages copies a stack's images that are in no registry to a second node. It
 // returns within a few seconds. Call it again until done is true.
 func (n *Node) CopyImages(ctx context.Context, stackName string) (done bool, err error) {
-	return with(n, func(m *cluster.Manager) (bool, error) {
-		if !m.Leading() {
-			return false, cluster.ErrNotLeader
-		}
-		limited, cancel := context.WithTimeout(ctx, copyCallTimeout)
-		defer cancel()
-		ms := n.current()
-		err := ms.copyUnreplicated(limited, m, m.StackImages(stackName))
-		if limited.Err() != nil && ctx.Err() == nil {
-			return false, nil
-		}
-		return err == nil, err
-	})
+	m := n.Manager()
+	if m == nil {
+		return false, ErrWorker
+	}
+	if !m.Leading() {
+		return false, cluster.ErrNotLeader
+	}
+	limited, cancel := context.WithTimeout(ctx, copyCallTimeout)
+	defer cancel()
+	ms := n.current()
+	err = ms.copyUnreplicated(limited, m, m.StackImages(stackName))
+	if limited.Err() != nil && ctx.Err() == nil {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // copyUnreplicated copies each listed image that only one live node has.

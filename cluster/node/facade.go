@@ -4,26 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"time"
 
 	"github.com/dhow-project/dhow/cluster"
-	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/cluster/dispatch"
 	"github.com/dhow-project/dhow/stack"
-	"github.com/dhow-project/dhow/stack/plan"
 )
 
-// The API and the rest of the daemon call these methods on any node. A worker
-// refuses those that need the replicated state; the API forwards such requests.
+// The API and the rest of the daemon call these methods on any node. Whatever needs
+// the replicated state goes through Manager.
 
 // Self is the ID of this node.
 func (n *Node) Self() string { return n.current().node }
-
-// ClusterID is the ID of the cluster.
-func (n *Node) ClusterID() string { return n.current().cluster }
 
 // Local returns this node's own view of its membership.
 func (n *Node) Local() cluster.LocalStatus {
@@ -63,14 +57,6 @@ func (n *Node) LeaderChanged() <-chan struct{} {
 // Peers returns all other nodes, sorted by ID. A peer is Down if the cluster says so
 // or, while no leader is known, if gossip does.
 func (n *Node) Peers() []stack.Peer { return n.current().observedPeers() }
-
-// Index returns the last applied log index, or 0 on a worker.
-func (n *Node) Index() uint64 {
-	if m := n.Manager(); m != nil {
-		return m.Index()
-	}
-	return 0
-}
 
 // Transport carries requests to a node's port, below /forward.
 func (n *Node) Transport(node string) http.RoundTripper {
@@ -112,25 +98,8 @@ func (n *Node) Dial(ctx context.Context, node string) (net.Conn, error) {
 	return c, nil
 }
 
-// with calls f with the manager.
-func with[T any](n *Node, f func(*cluster.Manager) (T, error)) (T, error) {
-	m := n.Manager()
-	if m == nil {
-		var zero T
-		return zero, fmt.Errorf("this node is a worker: %w", cluster.ErrNotLeader)
-	}
-	return f(m)
-}
-
-func do(n *Node, f func(*cluster.Manager) error) error {
-	_, err := with(n, func(m *cluster.Manager) (struct{}, error) { return struct{}{}, f(m) })
-	return err
-}
-
-// Verify returns when everything acknowledged before can be read here.
-func (n *Node) Verify(ctx context.Context) error {
-	return do(n, func(m *cluster.Manager) error { return m.Verify(ctx) })
-}
+// ErrWorker is the error for a request that needs a manager on a node that runs none.
+var ErrWorker = fmt.Errorf("this node is a worker: %w", cluster.ErrNotLeader)
 
 // MayAsk reports whether node may forward API requests to this one.
 func (n *Node) MayAsk(node string) bool {
@@ -141,153 +110,6 @@ func (n *Node) MayAsk(node string) bool {
 	v := ms.client.View()
 	other, ok := v.Node(node)
 	return ok && (other.Role == stack.RoleManager || v.Workers != "none")
-}
-
-// Locate finds the container of a task.
-func (n *Node) Locate(ref string) (stack.Location, bool) {
-	if m := n.Manager(); m != nil {
-		return m.Locate(ref)
-	}
-	return stack.Location{}, false
-}
-
-// Swarm describes the cluster.
-func (n *Node) Swarm(ctx context.Context) (cluster.Swarm, error) {
-	return with(n, func(m *cluster.Manager) (cluster.Swarm, error) { return m.Swarm(ctx) })
-}
-
-// UpdateSwarm changes settings and tokens.
-func (n *Node) UpdateSwarm(ctx context.Context, version uint64, set cluster.Settings, rotate cluster.RotateTokens) error {
-	return do(n, func(m *cluster.Manager) error { return m.UpdateSwarm(ctx, version, set, rotate) })
-}
-
-// RotateCA begins to replace the root of the authority.
-func (n *Node) RotateCA(ctx context.Context, opt cluster.RotateCA) error {
-	return do(n, func(m *cluster.Manager) error { return m.RotateCA(ctx, opt) })
-}
-
-// Nodes returns all nodes.
-func (n *Node) Nodes(ctx context.Context) ([]cluster.NodeStatus, error) {
-	return with(n, func(m *cluster.Manager) ([]cluster.NodeStatus, error) { return m.Nodes(ctx) })
-}
-
-// Node finds one.
-func (n *Node) Node(ctx context.Context, ref string) (cluster.NodeStatus, error) {
-	return with(n, func(m *cluster.Manager) (cluster.NodeStatus, error) { return m.Node(ctx, ref) })
-}
-
-// UpdateNode changes what a person decides about a node.
-func (n *Node) UpdateNode(ctx context.Context, ref string, version uint64, spec cluster.NodeSpec) error {
-	return do(n, func(m *cluster.Manager) error { return m.UpdateNode(ctx, ref, version, spec) })
-}
-
-// RemoveNode forgets a node.
-func (n *Node) RemoveNode(ctx context.Context, ref string, force bool) error {
-	return do(n, func(m *cluster.Manager) error { return m.RemoveNode(ctx, ref, force) })
-}
-
-// SaveSnapshot writes the cluster's state.
-func (n *Node) SaveSnapshot(ctx context.Context, w io.Writer) error {
-	return do(n, func(m *cluster.Manager) error { return m.SaveSnapshot(ctx, w) })
-}
-
-// RestoreSnapshot replaces the cluster's state.
-func (n *Node) RestoreSnapshot(ctx context.Context, r io.Reader) error {
-	return do(n, func(m *cluster.Manager) error { return m.RestoreSnapshot(ctx, r) })
-}
-
-// InspectSnapshot reads an archive.
-func (n *Node) InspectSnapshot(_ context.Context, r io.Reader) (cluster.SnapshotInfo, error) {
-	return cluster.InspectSnapshot(r)
-}
-
-// Deploy makes a stack the wish.
-func (n *Node) Deploy(ctx context.Context, d deploy.Request) (*plan.Plan, uint64, error) {
-	m := n.Manager()
-	if m == nil {
-		return nil, 0, fmt.Errorf("this node is a worker: %w", cluster.ErrNotLeader)
-	}
-	return m.Deploy(ctx, d)
-}
-
-// RemoveStack takes a stack down.
-func (n *Node) RemoveStack(ctx context.Context, name string, opt deploy.RemoveOptions) error {
-	return do(n, func(m *cluster.Manager) error { return m.RemoveStack(ctx, name, opt) })
-}
-
-// Control acts on services.
-func (n *Node) Control(ctx context.Context, name string, action stack.Action, opt deploy.ControlOptions) error {
-	return do(n, func(m *cluster.Manager) error { return m.Control(ctx, name, action, opt) })
-}
-
-// Scale sets numbers of tasks.
-func (n *Node) Scale(ctx context.Context, name string, counts map[string]int) error {
-	return do(n, func(m *cluster.Manager) error { return m.Scale(ctx, name, counts) })
-}
-
-// ForgetVolume drops what is known of where a volume is.
-func (n *Node) ForgetVolume(ctx context.Context, name string) error {
-	return do(n, func(m *cluster.Manager) error { return m.ForgetVolume(ctx, name) })
-}
-
-// VolumeNode is the node that a volume is bound to.
-func (n *Node) VolumeNode(name string) string {
-	if m := n.Manager(); m != nil {
-		return m.VolumeNode(name)
-	}
-	return ""
-}
-
-// ClaimVolume binds a volume that is about to be made.
-func (n *Node) ClaimVolume(ctx context.Context, name, node string) error {
-	return do(n, func(m *cluster.Manager) error { return m.ClaimVolume(ctx, name, node) })
-}
-
-// BindVolume takes in that a volume's content was brought to a node.
-func (n *Node) BindVolume(ctx context.Context, name, node string, made bool) error {
-	return do(n, func(m *cluster.Manager) error { return m.BindVolume(ctx, name, node, made) })
-}
-
-// AwaitVolume returns when the manager knows that a node has a volume.
-func (n *Node) AwaitVolume(ctx context.Context, name, node string) error {
-	return do(n, func(m *cluster.Manager) error { return m.AwaitVolume(ctx, name, node) })
-}
-
-// Stacks returns all stacks.
-func (n *Node) Stacks() []stack.Status {
-	if m := n.Manager(); m != nil {
-		return m.Stacks()
-	}
-	return nil
-}
-
-// Stack returns one.
-func (n *Node) Stack(name string) (stack.Status, error) {
-	return with(n, func(m *cluster.Manager) (stack.Status, error) { return m.Stack(name) })
-}
-
-// StackSince returns one if it has changed.
-func (n *Node) StackSince(name string, index uint64) (stack.Status, bool, error) {
-	m := n.Manager()
-	if m == nil {
-		return stack.Status{}, false, fmt.Errorf("this node is a worker: %w", cluster.ErrNotLeader)
-	}
-	return m.StackSince(name, index)
-}
-
-// CreateNetwork adds a network made by hand.
-func (n *Node) CreateNetwork(ctx context.Context, nw stack.Network) (stack.Network, error) {
-	return with(n, func(m *cluster.Manager) (stack.Network, error) { return m.CreateNetwork(ctx, nw) })
-}
-
-// RemoveNetwork removes a network that no stack made or uses.
-func (n *Node) RemoveNetwork(ctx context.Context, ref string) error {
-	return do(n, func(m *cluster.Manager) error { return m.RemoveNetwork(ctx, ref) })
-}
-
-// NetworkView looks at a network as the managers know it.
-func (n *Node) NetworkView(ref string) (stack.NetworkView, error) {
-	return with(n, func(m *cluster.Manager) (stack.NetworkView, error) { return m.NetworkView(ref) })
 }
 
 // Network finds a network on any node.

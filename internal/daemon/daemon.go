@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/dhow-project/dhow/api/server"
+	member "github.com/dhow-project/dhow/cluster/node"
 	"github.com/dhow-project/dhow/cluster/port"
 )
 
@@ -129,7 +130,7 @@ func (n *node) api(started time.Time) server.Config {
 		host = "localhost"
 	}
 	return server.Config{
-		Engine: n.guardedEngine(true), Images: n.images, Volumes: n.volumes, Networks: n.cluster, Stacks: n.cluster, Cluster: n.cluster,
+		Engine: n.guardedEngine(true), Images: n.images, Volumes: n.volumes, Node: apiNode{n.cluster}, Cluster: n.cluster,
 		Backups: n.backups, Builder: n.builder, Bus: n.bus, Log: n.cfg.Log.With("part", "api"), Layers: n.layers, Shutdown: n.shutdown, Host: newHostCheck(),
 		Facts: server.Facts{
 			NodeID: n.cluster.Self(), Hostname: host, Version: n.cfg.Version, DataDir: n.cfg.DataDir, RunDir: n.cfg.RunDir,
@@ -159,4 +160,14 @@ func pairs(m map[string]string) (out []string) {
 		out = append(out, k+"="+m[k])
 	}
 	return out
+}
+
+// apiNode implements server.Node.
+type apiNode struct{ *member.Node }
+
+func (n apiNode) Manager() (server.Manager, error) {
+	if m := n.Node.Manager(); m != nil {
+		return m, nil
+	}
+	return nil, member.ErrWorker
 }
