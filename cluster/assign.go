@@ -11,10 +11,10 @@ import (
 
 // Assignments returns the tasks of a node, by ID, with what it needs to run
 // them. What they point to is shared and must not be changed.
-func (m *Manager) Assignments(node string) []Assignment {
+func (m *Manager) Assignments(node string) []stack.Assignment {
 	snap := m.store.Snapshot()
 	tasks := snap.NodeTasks(node)
-	out := make([]Assignment, 0, len(tasks))
+	out := make([]stack.Assignment, 0, len(tasks))
 	stacks := map[string]*state.Stack{}
 	services := map[[2]string]*state.Service{}
 	for _, t := range tasks {
@@ -29,7 +29,7 @@ func (m *Manager) Assignments(node string) []Assignment {
 			sv = snap.Service(t.Stack, t.Service)
 			services[key] = sv
 		}
-		a := Assignment{Task: *t}
+		a := stack.Assignment{Task: *t}
 		if s != nil && sv != nil {
 			a.Stack = &s.Spec
 			a.Service, a.Hash = sv.SpecOf(t.Version)
@@ -67,7 +67,7 @@ func (m *Manager) contentsOf(snap *state.Snapshot, kind string, refs []stack.Fil
 }
 
 // Report stores what a node's agent observed, in one command.
-func (m *Manager) Report(ctx context.Context, reports []TaskReport) error {
+func (m *Manager) Report(ctx context.Context, reports []stack.TaskReport) error {
 	changes := make([]state.Change, 0, len(reports))
 	for _, r := range reports {
 		r.Status.Time = r.Status.Time.UTC().Round(0)

@@ -16,6 +16,7 @@ import (
 )
 
 func TestUpTwiceChangesNothing(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	s := shop(svc("web", "web:1", 3), svc("db", "db:1", 1))
 	w.up(s)
@@ -39,6 +40,7 @@ func TestUpTwiceChangesNothing(t *testing.T) {
 }
 
 func TestRestartOfTheDaemonTouchesNothing(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.up(shop(svc("web", "web:1", 3), svc("db", "db:1", 1)))
 	w.until("all run", ready)
@@ -62,6 +64,7 @@ func TestRestartOfTheDaemonTouchesNothing(t *testing.T) {
 }
 
 func TestDependenciesGateStartAndStop(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	migrate := svc("migrate", "job:1", 1, stack.Dependency{Service: "db", Condition: stack.Healthy})
 	s := shop(withHealth(svc("db", "db:1", 1)), migrate,
@@ -99,6 +102,7 @@ func TestDependenciesGateStartAndStop(t *testing.T) {
 }
 
 func TestAFailedDependencyIsNamed(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.up(shop(svc("db", "db:1", 1), svc("web", "web:1", 1, stack.Dependency{Service: "db", Condition: stack.Completed})))
 	w.until("db runs", func(st stack.Status) bool { return service(st, "db").Running == 1 })
@@ -118,6 +122,7 @@ func TestAFailedDependencyIsNamed(t *testing.T) {
 }
 
 func TestACompletedOneShotRunsAgainOnlyWhenAsked(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	job := svc("job", "job:1", 1)
 	job.Container.Command = []string{"true"}
@@ -141,6 +146,7 @@ func TestACompletedOneShotRunsAgainOnlyWhenAsked(t *testing.T) {
 }
 
 func TestStopStartRestartPause(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	s := shop(svc("db", "db:1", 1), svc("web", "web:1", 2, stack.Dependency{Service: "db", Condition: stack.Started, Restart: true}))
 	w.up(s)
@@ -192,6 +198,7 @@ func settledStop(st stack.Status) bool {
 }
 
 func TestByHand(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	s := shop(svc("web", "web:1", 2))
 	w.up(s)
@@ -211,6 +218,7 @@ func TestByHand(t *testing.T) {
 }
 
 func TestScaleRemovesHighestAndOrphansGo(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	s := shop(svc("web", "web:1", 4))
 	w.up(s)
@@ -238,6 +246,7 @@ func TestScaleRemovesHighestAndOrphansGo(t *testing.T) {
 
 // TestWishesThatCannotBeMet: they are refused before a task is made of them.
 func TestWishesThatCannotBeMet(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	s := shop(svc("db", "db:1", 1), svc("web", "web:1", 2))
 	w.up(s)
@@ -270,6 +279,7 @@ func TestWishesThatCannotBeMet(t *testing.T) {
 // TestAWishTakenBackWaitsForNothing: neither for an image that is still being
 // pulled, nor for containers that were never made.
 func TestAWishTakenBackWaitsForNothing(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.up(shop(svc("web", endless, 3)))
 	w.until("the image is pulled", func(st stack.Status) bool {
@@ -280,6 +290,7 @@ func TestAWishTakenBackWaitsForNothing(t *testing.T) {
 }
 
 func TestNetworkIsReplacedWhenNobodyUsesIt(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	s := shop(svc("web", "web:1", 2), svc("db", "db:1", 1))
 	w.up(s)
@@ -294,6 +305,7 @@ func TestNetworkIsReplacedWhenNobodyUsesIt(t *testing.T) {
 }
 
 func TestErrorsAreTold(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	s := shop(svc("web", "nosuch:1", 1))
 	w.up(s)
@@ -326,6 +338,7 @@ func TestErrorsAreTold(t *testing.T) {
 }
 
 func TestSharedNamespaceFollowsItsContainer(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	side := svc("side", "web:1", 1)
 	side.Container.Networks, side.Container.NetworkMode = nil, "service:web"
@@ -340,6 +353,7 @@ func TestSharedNamespaceFollowsItsContainer(t *testing.T) {
 }
 
 func TestSecretsReachTheEngineAndTheirChangeRecreatesUsers(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	web := svc("web", "web:1", 1)
 	web.Container.Secrets = []stack.FileRef{{Source: "pw", Target: "/run/secrets/pw"}}
@@ -360,6 +374,7 @@ func TestSecretsReachTheEngineAndTheirChangeRecreatesUsers(t *testing.T) {
 }
 
 func TestANewerImageOfTheSameNameIsAChange(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	s := shop(svc("web", "web:1", 1))
 	w.up(s)

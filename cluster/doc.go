@@ -1,10 +1,12 @@
-// Package cluster is one manager: it wires the replicated state, consensus,
-// reconciler and scheduler, and owns the leader loop.
+// Package cluster is one manager. It opens the replicated state, admits and tracks
+// nodes, and runs the leader's loops.
 //
-//	ApplyStack, Control, Scale --> plan (pure) --> one command --> consensus --> state.Apply
-//	Run (leader only): snapshot --> reconcile (pure) --> schedule (pure) --> one command per round --> consensus
-//	Assignments --> agent --> Report --> one command for many statuses --> consensus
+//	Deploy, Control, Scale --> deploy ------------------> command --> consensus --> state
+//	Run, on the leader ------> loop (reconcile, schedule) --^                         |
+//	Report, from agents ------------------------------------^                         |
+//	Stacks, History, Core <--- view <------------------------------------- snapshot <-+
 //
-// Every write is a command that carries its own time and ids, so that all
-// managers hold the same bytes. Reads come from the local state.
+// A command carries its own time and IDs, so all managers store the same bytes. A
+// command that depends on the current state is built under the write lock; see
+// writer. Reads use the local copy of the state.
 package cluster

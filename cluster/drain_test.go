@@ -11,6 +11,7 @@ import (
 
 // A container gets no new requests from before it is told to go.
 func TestAContainerThatGoesIsWithdrawnFirst(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.stop()
 	w.drain = time.Hour

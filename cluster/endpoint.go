@@ -17,17 +17,16 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// EnterNetwork gives a container without a task its addresses in a network that
-// spans nodes, those that e names or free ones, and tells the other nodes of it.
-// It may be repeated: who is in the network already keeps its addresses, unless
-// it names others.
+// EnterNetwork allocates addresses for a standalone container in a network that spans
+// nodes, and publishes its endpoint. It uses the addresses in e, or free ones. It is
+// idempotent: an attached container keeps its addresses unless e names others.
 func (m *Manager) EnterNetwork(ctx context.Context, e stack.Endpoint) (stack.Endpoint, error) {
 	if err := m.write.Lock(ctx); err != nil {
 		return e, err
 	}
 	defer m.write.Unlock()
-	if m.books == nil { // the loop has not begun to keep them
-		m.books = address.New()
+	if m.addresses == nil { // the leader's loop has not started yet
+		m.addresses = address.New()
 	}
 	snap := m.store.Snapshot()
 	n := snap.Network(e.Network)
@@ -38,10 +37,10 @@ func (m *Manager) EnterNetwork(ctx context.Context, e stack.Endpoint) (stack.End
 		return e, fmt.Errorf("network %s: its addresses are each node's own business: %w", n.Name, runtime.ErrInvalid)
 	case snap.Node(e.Node) == nil:
 		return e, fmt.Errorf("node %s is not of this cluster: %w", e.Node, runtime.ErrForbidden)
-	case strings.Contains(e.ID, "/") || snap.Task(e.ID) != nil: // it would be taken for another record
+	case strings.Contains(e.ID, "/") || snap.Task(e.ID) != nil: // its key would collide with another record
 		return e, fmt.Errorf("network %s: %q is no ID of a container: %w", n.Name, e.ID, runtime.ErrInvalid)
 	}
-	if err := mayEnter(n, &e); err != nil {
+	if err := checkAttachable(n, &e); err != nil {
 		return e, err
 	}
 	e.Network, e.Up, e.Ready = n.Name, true, true
@@ -52,20 +51,21 @@ func (m *Manager) EnterNetwork(ctx context.Context, e stack.Endpoint) (stack.End
 	if old != nil && (e.IPv4 == "" || e.IPv4 == old.IPv4) && (e.IPv6 == "" || e.IPv6 == old.IPv6) {
 		e.IPv4, e.IPv6 = old.IPv4, old.IPv6
 		if reflect.DeepEqual(old.Endpoint, e) {
-			return e, m.Verify(ctx) // who leads no more may not know that it was taken out
+			return e, m.Verify(ctx) // a deposed leader may have missed the endpoint's removal
 		}
 		return e, m.enter(ctx, e, old.Created)
 	}
-	return m.enterAnew(ctx, snap, e)
+	return m.allocateEndpoint(ctx, snap, e)
 }
 
-// enterAnew is EnterNetwork of who is not in the network, or at another address.
-func (m *Manager) enterAnew(ctx context.Context, snap *state.Snapshot, e stack.Endpoint) (stack.Endpoint, error) {
-	m.books.Follow(m.store)
-	m.books.Leave(e.ID, e.Network)
-	got, err := m.books.Take(e.ID, "", []stack.TaskAddress{{Network: e.Network, IPv4: e.IPv4, IPv6: e.IPv6}})
+// allocateEndpoint handles a container that is new to the network or changes its
+// address.
+func (m *Manager) allocateEndpoint(ctx context.Context, snap *state.Snapshot, e stack.Endpoint) (stack.Endpoint, error) {
+	m.addresses.Follow(m.store)
+	m.addresses.Leave(e.ID, e.Network)
+	got, err := m.addresses.Take(e.ID, "", []stack.TaskAddress{{Network: e.Network, IPv4: e.IPv4, IPv6: e.IPv6}})
 	if err != nil {
-		m.stay(snap.Endpoint(e.ID, e.Network))
+		m.restoreAddresses(snap.Endpoint(e.ID, e.Network))
 		if taken := (*address.Taken)(nil); errors.As(err, &taken) {
 			return e, fmt.Errorf("network %s: address %s is taken by %s: %w", taken.Network, taken.Addr, holder(snap, taken.Holder), runtime.ErrConflict)
 		}
@@ -80,20 +80,20 @@ func (m *Manager) enterAnew(ctx context.Context, snap *state.Snapshot, e stack.E
 		}
 	}
 	if err := m.enter(ctx, e, time.Now().UnixNano()); err != nil {
-		m.books.Reset() // it may have been stored or not
+		m.addresses.Reset() // the outcome is unknown
 		return e, err
 	}
 	m.log.Info("container entered a network", "container", e.ID, "network", e.Network, "node", e.Node, "ipv4", e.IPv4, "ipv6", e.IPv6)
 	return e, nil
 }
 
-// stay writes down again what a container has that could not have another address.
-func (m *Manager) stay(old *state.Endpoint) {
+// restoreAddresses reserves a container's old addresses again after a failed change.
+func (m *Manager) restoreAddresses(old *state.Endpoint) {
 	if old == nil {
 		return
 	}
-	if _, err := m.books.Take(old.ID, "", []stack.TaskAddress{{Network: old.Network, IPv4: old.IPv4, IPv6: old.IPv6}}); err != nil {
-		m.books.Reset() // the records alone count
+	if _, err := m.addresses.Take(old.ID, "", []stack.TaskAddress{{Network: old.Network, IPv4: old.IPv4, IPv6: old.IPv6}}); err != nil {
+		m.addresses.Reset() // rebuild from the stored records
 	}
 }
 
@@ -102,8 +102,9 @@ func (m *Manager) enter(ctx context.Context, e stack.Endpoint, created int64) er
 	return err
 }
 
-// mayEnter refuses plain containers in networks that are for services, as Docker does.
-func mayEnter(n *state.Network, e *stack.Endpoint) error {
+// checkAttachable refuses standalone containers in networks that are reserved for
+// services, as Docker does.
+func checkAttachable(n *state.Network, e *stack.Endpoint) error {
 	own, _, _ := strings.Cut(e.Service, "/")
 	own = cmp.Or(e.Stack, own)
 	switch {
@@ -115,7 +116,7 @@ func mayEnter(n *state.Network, e *stack.Endpoint) error {
 	return fmt.Errorf("network %s not manually attachable: it is an overlay network for services; declare it with `attachable: true`, or make it with dhow network create --attachable, to let plain containers in: %w", n.Name, runtime.ErrForbidden)
 }
 
-// holder is what a person calls who has an address.
+// holder names the owner of an address for an error message.
 func holder(snap *state.Snapshot, id string) string {
 	if t := snap.Task(id); t != nil {
 		return fmt.Sprintf("%s/%s.%d", t.Stack, t.Service, t.Slot)
@@ -126,8 +127,8 @@ func holder(snap *state.Snapshot, id string) string {
 	return id
 }
 
-// LeaveNetwork takes a node's container out of a network; one that is not in it
-// is fine. The network may be gone.
+// LeaveNetwork removes a container's endpoint. A missing endpoint or network is no
+// error.
 func (m *Manager) LeaveNetwork(ctx context.Context, node, id, network string) error {
 	if err := m.write.Lock(ctx); err != nil {
 		return err
@@ -149,8 +150,7 @@ func leave(e *state.Endpoint) state.Change {
 	return state.Change{Delete: &state.Key{Table: state.TableEndpoint, Name: state.EndpointKey(e.ID, e.Network)}}
 }
 
-// KeepEndpoints drops all endpoints of a node but those of the containers that
-// it still has.
+// KeepEndpoints removes all endpoints of a node except those of the given containers.
 func (m *Manager) KeepEndpoints(ctx context.Context, node string, ids []string) error {
 	if err := m.write.Lock(ctx); err != nil {
 		return err

@@ -13,8 +13,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// formats are what nodes have told this leader of their programs. They are not
-// stored: the record of a node would be the first that old managers cut short.
+// formats holds the state format that each node has reported to this leader. It is not
+// replicated, because an old manager would drop that field from the node's record.
 type formats struct {
 	mu sync.Mutex
 	of map[string]int // guarded by mu; by node
@@ -32,19 +32,19 @@ func (f *formats) set(node string, format int) {
 	if f.of == nil {
 		f.of = map[string]int{}
 	}
-	f.of[node] = max(format, 1) // programs of the first format say none
+	f.of[node] = max(format, 1) // releases with format 1 report 0
 }
 
-// get is 0 for a node that has not called yet.
+// get returns 0 for a node that has not reported yet.
 func (f *formats) get(node string) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.of[node]
 }
 
-// commonFormat is the format that whoever stores the state knows: the managers,
-// and nodes that were demoted and have a vote still. Who has not told it, as he
-// is down, may come back with an old program.
+// commonFormat returns the newest format that all holders of the state support:
+// managers, and demoted nodes that still vote. A node that has not reported counts as
+// the oldest format, because it may return with an old release.
 func commonFormat(nodes []*stack.Node, votes map[string]bool, format func(node string) int) int {
 	common := state.Format
 	for _, n := range nodes {
@@ -55,51 +55,51 @@ func commonFormat(nodes []*stack.Node, votes map[string]bool, format func(node s
 	return common
 }
 
-// raise is the change that lets newer records be written; nil while a manager
-// would lose a part of them.
-func (m *Manager) raise(snap *state.Snapshot) []state.Change {
+// raiseFormat returns the change that enables a newer format, or nil while any manager
+// would drop its new fields.
+func (m *Manager) raiseFormat(snap *state.Snapshot) []state.Change {
 	if snap.Cluster() == nil || snap.Format() >= state.Format {
 		return nil
 	}
 	c := *snap.Cluster()
-	if c.Format = commonFormat(snap.Nodes(), m.reachable(), m.formats.get); c.Format <= snap.Format() {
+	if c.Format = commonFormat(snap.Nodes(), m.raftMembers(), m.formats.get); c.Format <= snap.Format() {
 		return nil
 	}
 	m.log.Info("all managers know a newer format of the state", "format", c.Format)
 	return []state.Change{{Cluster: &c}}
 }
 
-// followFormat raises the format when the last old manager goes. When it calls
-// with a new program, Hello does.
+// followFormat raises the format when the last old manager is removed. Hello raises it
+// when that manager is upgraded.
 func (m *Manager) followFormat(ctx context.Context) error {
 	return m.follow(ctx, "format of the state", func(snap *state.Snapshot) (bool, error) {
-		if snap.Format() >= state.Format || commonFormat(snap.Nodes(), m.reachable(), m.formats.get) <= snap.Format() {
+		if snap.Format() >= state.Format || commonFormat(snap.Nodes(), m.raftMembers(), m.formats.get) <= snap.Format() {
 			return false, nil
 		}
 		if err := m.write.Lock(ctx); err != nil {
 			return false, err
 		}
 		defer m.write.Unlock()
-		_, err := m.write.Propose(ctx, m.raise(m.store.Snapshot()))
+		_, err := m.write.Propose(ctx, m.raiseFormat(m.store.Snapshot()))
 		return false, err
 	})
 }
 
-// lags says why a program of a format cannot keep the state of this cluster; "":
-// it can, or nothing is known of it.
-func lags(snap *state.Snapshot, n *stack.Node, format int) string {
+// tooOld explains why a node with the given format cannot store this cluster's state.
+// It returns "" if the node can, or if its format is unknown.
+func tooOld(snap *state.Snapshot, n *stack.Node, format int) string {
 	if format == 0 || format >= snap.Format() {
 		return ""
 	}
 	return fmt.Sprintf("its dhow (%s) is older than what the managers have stored and would lose a part of it", cmp.Or(n.Version, "no version"))
 }
 
-// mayStore refuses a manager that would lose a part of the state.
-func mayStore(snap *state.Snapshot, n *stack.Node, format int) error {
+// checkFormat refuses a manager that would drop part of the state.
+func checkFormat(snap *state.Snapshot, n *stack.Node, format int) error {
 	if n.Role != stack.RoleManager {
 		return nil
 	}
-	if why := lags(snap, n, format); why != "" {
+	if why := tooOld(snap, n, format); why != "" {
 		return fmt.Errorf("%s; install the version of the other managers on it, or let it be a worker (`dhow swarm join-token worker`): %w", why, runtime.ErrConflict)
 	}
 	return nil

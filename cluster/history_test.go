@@ -76,6 +76,7 @@ func (w *world) ready(stackName string) {
 }
 
 func TestContentsAreSealedAndHaveVersions(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	const first, second = "needle-one-4713", "needle-two-4714"
 	w.up(filed("shop", "web:1", first, "c"+first))
@@ -140,6 +141,7 @@ func (w *world) clear(words ...string) {
 }
 
 func TestRollbackBringsBackImagesAndContents(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	ctx := context.Background()
 	w.up(filed("shop", "web:1", "one", "c1"))
@@ -206,6 +208,7 @@ func (w *world) history(stackName string, f func([]stack.Revision) bool) []stack
 }
 
 func TestHistoryKeepsTenAndContentsGoWithIt(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	for i := range 13 {
 		w.up(filed("shop", "web:1", fmt.Sprint("secret ", i), "same"))
@@ -241,6 +244,7 @@ func TestHistoryKeepsTenAndContentsGoWithIt(t *testing.T) {
 // With --no-recreate the containers keep the content that they have, also those
 // made in their place, and the next apply gives them the new one.
 func TestNoRecreateKeepsTheContent(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.up(filed("shop", "web:1", "one", "c"))
 	w.ready("shop")
@@ -259,6 +263,7 @@ func TestNoRecreateKeepsTheContent(t *testing.T) {
 // With --no-recreate the containers that there are stay; those that are made,
 // now or later, are of the file as it is now. The next apply replaces the others only.
 func TestNoRecreateMakesNewContainersFromTheNewFile(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.up(shop(svc("web", "web:1", 1)))
 	w.until("ready", ready)

@@ -11,14 +11,6 @@ import (
 	"github.com/dhow-project/dhow/cluster/state"
 )
 
-// Liveness tells what is known of the nodes' lives.
-type Liveness interface {
-	Observe() func(node string) Observation // what is known now
-	Terms() (lease, heartbeat time.Duration)
-	Changed() <-chan struct{} // closed at the next change; a word of a node is none
-	Recall(node string)       // makes a node that was stored to be down call again, if it can
-}
-
 // Duty is work that only the leader does. It ends with ctx.
 type Duty func(ctx context.Context) error
 
@@ -26,11 +18,11 @@ type Duty func(ctx context.Context) error
 func (m *Manager) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return m.followSettings(ctx) })
-	g.Go(func() error { return m.leadWhenever(ctx) })
+	g.Go(func() error { return m.leadEachTerm(ctx) })
 	return g.Wait()
 }
 
-// followSettings keeps this manager's log as the cluster's settings say.
+// followSettings applies the cluster's snapshot interval to this manager's log.
 func (m *Manager) followSettings(ctx context.Context) error {
 	for {
 		changed := m.store.Changed()
@@ -45,7 +37,7 @@ func (m *Manager) followSettings(ctx context.Context) error {
 	}
 }
 
-func (m *Manager) leadWhenever(ctx context.Context) error {
+func (m *Manager) leadEachTerm(ctx context.Context) error {
 	for {
 		changed := m.raft.LeaderChanged()
 		if m.raft.Leading() {
@@ -69,25 +61,26 @@ func (m *Manager) leadWhenever(ctx context.Context) error {
 	}
 }
 
-// deposedPause is how long who leads no more, or could not lead, waits for word of it.
+// deposedPause is the wait before a retry after leadership was lost or could not be
+// taken up.
 const deposedPause = 100 * time.Millisecond
 
 var errDeposed = errors.New("another manager leads")
 
-// lead does the leader's duties until leadership goes or one of them fails.
-// Everything it decides starts from the whole of what was committed before.
+// lead runs the leader's duties for one term, until leadership is lost or a duty
+// fails. It first waits for everything that earlier leaders committed.
 func (m *Manager) lead(ctx context.Context) error {
 	if err := m.Verify(ctx); err != nil {
 		return fmt.Errorf("begin to lead: %w", err)
 	}
-	m.formats.forget() // of an earlier term
+	m.formats.forget() // reports from an earlier term may be outdated
 	if err := m.bootstrap(ctx); err != nil {
 		return fmt.Errorf("begin to lead: %w", err)
 	}
 	if err := m.write.update(ctx, m.upgradeRecords); err != nil {
 		return fmt.Errorf("begin to lead: %w", err)
 	}
-	if err := m.unforce(ctx); err != nil {
+	if err := m.finishRecovery(ctx); err != nil {
 		return fmt.Errorf("begin to lead: %w", err)
 	}
 	if err := m.write.update(ctx, m.vault.SealPlaintext); err != nil {
@@ -102,7 +95,7 @@ func (m *Manager) lead(ctx context.Context) error {
 	g.Go(func() error { return m.followHistory(ctx) })
 	g.Go(func() error { return m.followFormat(ctx) })
 	if m.cfg.Liveness != nil {
-		g.Go(func() error { return m.watchLife(ctx) })
+		g.Go(func() error { return m.detectFailures(ctx) })
 	}
 	for _, duty := range m.cfg.Duties {
 		g.Go(func() error { return duty(ctx) })
@@ -124,8 +117,8 @@ func (m *Manager) untilDeposed(ctx context.Context) error {
 	}
 }
 
-// follow calls step whenever the state or the leadership changes, and again at
-// once while it says that there is more to do. What fails is tried again.
+// follow calls step after every change of the state, and again at once while step
+// reports more work. It retries errors with backoff.
 func (m *Manager) follow(ctx context.Context, what string, step func(*state.Snapshot) (more bool, err error)) error {
 	backoff := time.Duration(0)
 	for {
@@ -151,49 +144,7 @@ func (m *Manager) follow(ctx context.Context, what string, step func(*state.Snap
 	}
 }
 
-// watchLife stores which nodes are down.
-func (m *Manager) watchLife(ctx context.Context) error {
-	v := failureDetector{self: m.node, leads: time.Now()}
-	for {
-		v.lease, v.heartbeat = m.cfg.Liveness.Terms()
-		changed, life := m.store.Changed(), m.cfg.Liveness.Changed()
-		again, err := m.judge(ctx, v)
-		if err != nil {
-			return err
-		}
-		if !waitFor(ctx, changed, life, again) {
-			return ctx.Err()
-		}
-	}
-}
-
-func (m *Manager) judge(ctx context.Context, v failureDetector) (time.Time, error) {
-	if err := m.write.Lock(ctx); err != nil {
-		return time.Time{}, err
-	}
-	defer m.write.Unlock()
-	down, gone, again := v.judge(m.store.Snapshot().Nodes(), m.cfg.Liveness.Observe(), time.Now())
-	var changes []state.Change
-	for _, n := range down {
-		m.log.Warn("node is down", "node", n.ID, "host", n.Hostname, "why", n.Message, "fenced", n.Fenced)
-		changes = append(changes, state.Change{Node: n})
-	}
-	for _, n := range gone {
-		m.log.Warn("node has joined and never called: forgotten", "node", n.ID, "host", n.Hostname)
-		changes = append(changes, state.Change{Delete: &state.Key{Table: state.TableNode, Name: n.ID}})
-	}
-	if _, err := m.write.Propose(ctx, changes); err != nil {
-		return again, err
-	}
-	for _, n := range down {
-		if !n.Fenced { // a link that was gone for a moment only has not ended its session
-			m.cfg.Liveness.Recall(n.ID)
-		}
-	}
-	return again, nil
-}
-
-// waitFor is wait with two things that may change.
+// waitFor is like wait, with two channels.
 func waitFor(ctx context.Context, a, b <-chan struct{}, at time.Time) bool {
 	var timer <-chan time.Time
 	if !at.IsZero() {

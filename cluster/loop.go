@@ -9,10 +9,10 @@ import (
 	"github.com/dhow-project/dhow/cluster/loop"
 )
 
-// reconcile decides and stores what is to be done, round by round, until ctx ends.
+// reconcile runs rounds of reconciliation and scheduling until ctx ends.
 func (m *Manager) reconcile(ctx context.Context) error {
-	l := loop.New(m.loopConfig(m.openBooks()))
-	defer m.closeBooks()
+	l := loop.New(m.loopConfig(m.openAddresses()))
+	defer m.closeAddresses()
 	backoff := time.Duration(0)
 	for {
 		changed, had := m.store.Changed(), m.inventoryChanged()
@@ -35,7 +35,8 @@ func (m *Manager) reconcile(ctx context.Context) error {
 	}
 }
 
-// inventoryChanged is closed when a node has other images or volumes; nil: never.
+// inventoryChanged is closed when the images or volumes of a node change. It may be
+// nil.
 func (m *Manager) inventoryChanged() <-chan struct{} {
 	if m.cfg.Inventory == nil {
 		return nil
@@ -50,21 +51,21 @@ func (m *Manager) loopConfig(books *address.Books) loop.Config {
 	}
 }
 
-// openBooks begins to keep who has which address.
-func (m *Manager) openBooks() *address.Books {
+// openAddresses starts a new address allocator for this term.
+func (m *Manager) openAddresses() *address.Books {
 	m.write.lockLocal()
 	defer m.write.Unlock()
-	m.books = address.New()
-	return m.books
+	m.addresses = address.New()
+	return m.addresses
 }
 
-func (m *Manager) closeBooks() {
+func (m *Manager) closeAddresses() {
 	m.write.lockLocal()
 	defer m.write.Unlock()
-	m.books = nil
+	m.addresses = nil
 }
 
-// round keeps everybody else's commands away from what a round builds on.
+// round runs one round of the loop under the write lock.
 func (m *Manager) round(ctx context.Context, l *loop.Loop) (time.Time, error) {
 	if err := m.write.Lock(ctx); err != nil {
 		return time.Time{}, err
@@ -73,12 +74,13 @@ func (m *Manager) round(ctx context.Context, l *loop.Loop) (time.Time, error) {
 	return l.Round(ctx, time.Now())
 }
 
-// wait blocks until something changed or the time has come (zero: never); false when ctx ended.
+// wait blocks until changed is closed or the time at (zero: never). It returns false
+// if ctx ends first.
 func wait(ctx context.Context, changed <-chan struct{}, at time.Time) bool {
 	return waitFor(ctx, changed, nil, at)
 }
 
-// leaseEnded reports whether a node that does not answer has certainly ended its exclusive tasks.
+// leaseEnded reports whether a silent node has certainly stopped its exclusive tasks.
 func (m *Manager) leaseEnded(node string) bool {
 	n := m.store.Snapshot().Node(node)
 	return n == nil || n.Fenced

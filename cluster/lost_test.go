@@ -15,6 +15,7 @@ import (
 // After the state was lost, the containers that a stack had are replaced by
 // its next up; what is another's stays, and its name is told.
 func TestContainersOfALostStateMakeRoom(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.up(shop(svc("web", "web:1", 1)))
 	w.until("web runs", ready)

@@ -22,22 +22,23 @@ import (
 type Manager struct {
 	*deploy.Deployer // all changes to stacks
 
-	cfg      Config
-	log      *slog.Logger
-	node     string
-	store    *state.Store
-	raft     *consensus.Log
-	vault    *vault.Vault
-	networks allocate.Allocator
-	formats  formats
-	revised  revisedImages
+	cfg       Config
+	log       *slog.Logger
+	node      string
+	store     *state.Store
+	raft      *consensus.Log
+	vault     *vault.Vault
+	authority authority
+	networks  allocate.Allocator
+	formats   formats
+	images    revisionImages
 
-	write *writer
-	books *address.Books // guarded by write; nil unless this manager leads
+	write     *writer
+	addresses *address.Books // guarded by write; nil unless this manager leads
 }
 
-// Open opens or bootstraps the replicated state. It returns when the state is
-// complete, so that nothing decided from it rests on a part of the past.
+// Open opens or bootstraps the replicated state. It returns after the log is replayed,
+// so that no decision rests on a partial state.
 func Open(cfg Config) (*Manager, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -75,9 +76,10 @@ func Open(cfg Config) (*Manager, error) {
 func newManager(cfg Config, node string, store *state.Store, raft *consensus.Log) *Manager {
 	m := &Manager{
 		cfg: cfg, log: cfg.Log, node: node, store: store, raft: raft,
-		vault:    vault.New(cfg.Seal, cfg.Log),
-		networks: allocate.Allocator{Subnets: cfg.Subnets, NewID: newHexID, Log: cfg.Log},
-		write:    &writer{store: store, raft: raft, held: make(chan struct{}, 1)},
+		vault:     vault.New(cfg.Seal, cfg.Log),
+		authority: authority{cfg.Seal},
+		networks:  allocate.Allocator{Subnets: cfg.Subnets, NewID: newHexID, Log: cfg.Log},
+		write:     &writer{store: store, raft: raft, held: make(chan struct{}, 1)},
 	}
 	m.Deployer = deploy.New(deploy.Config{
 		Node: node, Store: store, Writer: m.write, Vault: m.vault, Networks: m.networks, Log: cfg.Log,
@@ -88,8 +90,8 @@ func newManager(cfg Config, node string, store *state.Store, raft *consensus.Log
 	return m
 }
 
-// bootstrap writes what the state lacks: the cluster's record, this node and
-// the network of containers that name none.
+// bootstrap creates the cluster's record, this node and the default network where they
+// are missing.
 func (m *Manager) bootstrap(ctx context.Context) error {
 	if err := m.write.Lock(ctx); err != nil {
 		return err
@@ -112,11 +114,11 @@ func (m *Manager) bootstrap(ctx context.Context) error {
 		changes = append(changes, state.Change{Network: n})
 	}
 	m.formats.set(m.node, state.Format)
-	_, err := m.write.Propose(ctx, append(changes, m.raise(snap)...))
+	_, err := m.write.Propose(ctx, append(changes, m.raiseFormat(snap)...))
 	return err
 }
 
-// self is this node's record when it is not as it should be.
+// self returns the new record of this node, or nil if the stored one is up to date.
 func (m *Manager) self(snap *state.Snapshot, now int64) *stack.Node {
 	old := snap.Node(m.node)
 	if old == nil {
@@ -126,7 +128,7 @@ func (m *Manager) self(snap *state.Snapshot, now int64) *stack.Node {
 	}
 	n := withFacts(*old, m.cfg.Node)
 	n.Down, n.Fenced, n.Message = false, false, ""
-	n.Addr, n.Gossip, n.Issuer = old.Addr, old.Gossip, old.Issuer // its session tells them
+	n.Addr, n.Gossip, n.Issuer = old.Addr, old.Gossip, old.Issuer // its session reports these
 	n.DataAddr, n.MTU, n.Ranges, n.Addrs, n.Problems = old.DataAddr, old.MTU, old.Ranges, old.Addrs, old.Problems
 	if sameNode(old, &n) {
 		return nil
@@ -137,17 +139,17 @@ func (m *Manager) self(snap *state.Snapshot, now int64) *stack.Node {
 // Leading reports whether this manager leads, as far as it knows.
 func (m *Manager) Leading() bool { return m.raft.Leading() }
 
-// Leader is the ID of the node that leads; "" when it is not known.
+// Leader returns the ID of the leader, or "" if it is unknown.
 func (m *Manager) Leader() string { return m.raft.Leader() }
 
-// LeaderChanged is closed when Leader or Leading answer otherwise.
+// LeaderChanged is closed when the result of Leader or Leading changes.
 func (m *Manager) LeaderChanged() <-chan struct{} { return m.raft.LeaderChanged() }
 
-// Known reports whether this manager has a copy of the state at all: one that
-// has just joined waits for it.
+// Known reports whether this manager has a copy of the state. One that has just joined
+// has none yet.
 func (m *Manager) Known() bool { return m.store.Snapshot().Cluster() != nil }
 
-// RoleOf is a node's role; false when it is not of this cluster, or not any more.
+// RoleOf returns a node's role, or false if the node is not a member.
 func (m *Manager) RoleOf(node string) (stack.Role, bool) {
 	n := m.store.Snapshot().Node(node)
 	if n == nil {

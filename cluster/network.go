@@ -13,10 +13,11 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// DefaultNetwork is the network of containers that name none; it is made with the cluster.
+// DefaultNetwork is the network of containers that name none. Bootstrap creates it.
 const DefaultNetwork = "bridge"
 
-// CreateNetwork adds a network made by hand and returns it with its ID and subnets.
+// CreateNetwork creates a network that belongs to no stack and returns it with its ID
+// and subnets.
 func (m *Manager) CreateNetwork(ctx context.Context, n stack.Network) (stack.Network, error) {
 	if n.Name == "" {
 		return n, fmt.Errorf("create network: no name: %w", runtime.ErrInvalid)

@@ -41,6 +41,7 @@ func network(t *testing.T, m *cluster.Manager, name string) stack.Network {
 }
 
 func TestNetworksSpanAndTheDefaultOneDoesNot(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	if n := network(t, w.m, "bridge"); n.VNI != 0 || n.Spans() || len(n.Virtual) > 1 {
 		t.Errorf("the default network is %+v", n)
@@ -63,6 +64,7 @@ func TestNetworksSpanAndTheDefaultOneDoesNot(t *testing.T) {
 }
 
 func TestOpeningMakesTheIngressNetwork(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.open()
 	n := network(t, w.m, stack.IngressNetwork)
@@ -90,6 +92,7 @@ func endpoint(d *stack.Directory, id string) *stack.Endpoint {
 
 // The directory of a network says who is in it, what they are called and whether they serve.
 func TestDirectoryOfANetwork(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	web := svc("web", "web:1", 2)
 	web.Container.Networks[0].Aliases = []string{"front"}
@@ -134,6 +137,7 @@ func TestDirectoryOfANetwork(t *testing.T) {
 
 // A change concerns the topics of the networks in which it is to be seen.
 func TestTouchedTopics(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.up(shop(svc("web", "web:1", 2)))
 	st := w.until("ready", ready)
@@ -161,6 +165,7 @@ func TestTouchedTopics(t *testing.T) {
 }
 
 func TestPlainContainersEnterAndLeave(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	for _, n := range []stack.Network{
 		{Name: "mine", Subnets: []stack.Subnet{{CIDR: "10.77.0.0/24"}}},
@@ -215,6 +220,7 @@ func published(name string, ports ...stack.Port) stack.Service {
 
 // In an open cluster a port is one service's, and who has it is named.
 func TestPortsAreTheClusters(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.up(shop(published("web", stack.Port{HostPort: 8080, ContainerPort: 80}, stack.Port{ContainerPort: 81}, stack.Port{HostPort: 9000, ContainerPort: 90, Mode: "host"})))
 	w.until("ready", ready)
@@ -264,6 +270,7 @@ func TestPortsAreTheClusters(t *testing.T) {
 // Behind published ports a task has, for each family, the address in the
 // network of that family's default route.
 func TestPublishedAddressesOfBothFamilies(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.open()
 	s := shop(published("web", stack.Port{HostPort: 8080, ContainerPort: 80}))

@@ -12,6 +12,7 @@ import (
 
 // A look at a network says who has how much of it, and what is missing.
 func TestNetworkViewSaysWhatIsMissing(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.open()
 	web := svc("web", "web:1", 9)
@@ -50,6 +51,7 @@ func TestNetworkViewSaysWhatIsMissing(t *testing.T) {
 
 // A service without a task that serves is named, a job is not.
 func TestNetworkViewNamesWhoAnswersNobody(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	sick := withHealth(svc("web", "web:1", 2))
 	w.up(shop(sick))
@@ -64,6 +66,7 @@ func TestNetworkViewNamesWhoAnswersNobody(t *testing.T) {
 // A node that uses addresses of a network itself is named, unless a person has
 // put the network into a part of them.
 func TestNetworkViewNamesWhoUsesItsAddresses(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.open()
 	w.up(shop(svc("web", "web:1", 1)))

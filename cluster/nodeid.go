@@ -13,13 +13,12 @@ import (
 	"github.com/dhow-project/dhow/internal/durable"
 )
 
-// nodeFile is what this node keeps of itself outside of the replicated state.
+// nodeFile is the content of node.json, which is not replicated.
 type nodeFile struct {
 	Node string `json:"node"` // ID
 }
 
-// SoloID is the ID of a machine alone that keeps its state in dataDir; it is
-// made when there is none.
+// SoloID returns the ID of the standalone node in dataDir, and creates one if needed.
 func SoloID(dataDir string) (string, error) {
 	id, err := loadIdentity(filepath.Join(dataDir, "cluster"), "")
 	return id.Node, err
@@ -60,14 +59,15 @@ func makeIdentity(path, want string) (nodeFile, error) {
 	return id, durable.WriteFile(path, data, 0o600)
 }
 
-// newID is 25 random lower case letters and digits, as the field's tools show for tasks and nodes.
+// newID returns 25 random lower-case letters and digits, the form of Swarm's task and
+// node IDs.
 func newID() string {
 	n := new(big.Int).SetBytes(randomBytes(17))
 	s := fmt.Sprintf("%027s", n.Text(36))
 	return s[len(s)-25:]
 }
 
-// newHexID is 64 hex digits, as networks have.
+// newHexID returns 64 random hex digits, the form of Docker's network IDs.
 func newHexID() string { return hex.EncodeToString(randomBytes(32)) }
 
 func randomBytes(n int) []byte {

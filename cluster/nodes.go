@@ -7,6 +7,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -17,15 +18,15 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// MaxManagers is how many nodes of a cluster may be managers: every command
-// waits for the disks of most of them.
+// MaxManagers limits the number of managers, because every command waits for the disks
+// of a majority.
 const MaxManagers = 7
 
 // Nodes returns all nodes, by host name and ID.
 func (m *Manager) Nodes(context.Context) ([]NodeStatus, error) {
 	var out []NodeStatus
 	snap := m.store.Snapshot()
-	members, issuers := m.reachable(), issuersOf(snap.Cluster())
+	members, issuers := m.raftMembers(), issuersOf(snap.Cluster())
 	for _, n := range snap.Nodes() {
 		out = append(out, m.nodeStatus(snap, n, members, issuers))
 	}
@@ -42,19 +43,19 @@ func (m *Manager) Node(_ context.Context, ref string) (NodeStatus, error) {
 	if err != nil {
 		return NodeStatus{}, err
 	}
-	return m.nodeStatus(snap, n, m.reachable(), issuersOf(snap.Cluster())), nil
+	return m.nodeStatus(snap, n, m.raftMembers(), issuersOf(snap.Cluster())), nil
 }
 
 func (m *Manager) nodeStatus(snap *state.Snapshot, n *stack.Node, voters map[string]bool, issuers map[string]Certificate) NodeStatus {
 	s := NodeStatus{Node: *n, Version: n.Edits, Updated: max(n.Created, n.Since), Leader: m.raft.Leader() == n.ID,
 		Reachable: voters[n.ID] && !n.Down, Certificate: issuers[n.Issuer]}
 	if n.Role == stack.RoleManager && s.Message == "" {
-		s.Message = lags(snap, n, m.formats.get(n.ID))
+		s.Message = tooOld(snap, n, m.formats.get(n.ID))
 	}
 	return s
 }
 
-// issuersOf are what a cluster's roots say of themselves, by their digest.
+// issuersOf returns the cluster's root certificates by digest.
 func issuersOf(c *state.Cluster) map[string]Certificate {
 	out := map[string]Certificate{}
 	if c == nil || c.CA == nil {
@@ -71,8 +72,8 @@ func issuersOf(c *state.Cluster) map[string]Certificate {
 	}
 }
 
-// reachable are the nodes that have a part in consensus.
-func (m *Manager) reachable() map[string]bool {
+// raftMembers returns the set of nodes in the Raft group.
+func (m *Manager) raftMembers() map[string]bool {
 	out := map[string]bool{}
 	for _, v := range m.raft.Members() {
 		out[v.ID] = true
@@ -80,11 +81,11 @@ func (m *Manager) reachable() map[string]bool {
 	return out
 }
 
-// Votes reports whether a node has a part in consensus. One that was demoted
-// or removed keeps it until the leader has taken it.
-func (m *Manager) Votes(node string) bool { return m.reachable()[node] }
+// Votes reports whether a node is in the Raft group. A demoted or removed node stays
+// in it until the leader has taken it out.
+func (m *Manager) Votes(node string) bool { return m.raftMembers()[node] }
 
-// findNode resolves what a person calls a node; "self" is the one asked.
+// findNode resolves an ID, an ID prefix, a host name or "self".
 func findNode(snap *state.Snapshot, ref, self string) (*stack.Node, error) {
 	if ref == "self" {
 		ref = self
@@ -99,8 +100,8 @@ func findNode(snap *state.Snapshot, ref, self string) (*stack.Node, error) {
 	return nil, fmt.Errorf("node %s: %d nodes are called so, use the ID: %w", ref, len(found), runtime.ErrInvalid)
 }
 
-// UpdateNode makes spec what a person has decided about a node. Version is that
-// of the record which the decision builds on; 0: any.
+// UpdateNode replaces the spec of a node. It fails if version is neither 0 nor the
+// record's current version.
 func (m *Manager) UpdateNode(ctx context.Context, ref string, version uint64, spec NodeSpec) error {
 	if err := m.write.Lock(ctx); err != nil {
 		return fmt.Errorf("node %s: %w", ref, err)
@@ -120,7 +121,7 @@ func (m *Manager) UpdateNode(ctx context.Context, ref string, version uint64, sp
 	}
 	for key, value := range spec.Labels {
 		if before, ok := old.Labels[key]; ok && before == value {
-			continue // of a time when anything went
+			continue // it may predate the validation of labels
 		}
 		if err := stack.CheckNodeLabel(key, value); err != nil {
 			return fmt.Errorf("node %s: %w: %w", n.DisplayName(), err, runtime.ErrInvalid)
@@ -128,7 +129,7 @@ func (m *Manager) UpdateNode(ctx context.Context, ref string, version uint64, sp
 	}
 	n.Labels, n.Availability, n.Role = maps.Clone(spec.Labels), spec.Availability, spec.Role
 	if n.Role != old.Role {
-		if err := cmp.Or(mayHaveRole(snap, &n), mayStore(snap, &n, m.formats.get(n.ID))); err != nil {
+		if err := cmp.Or(checkRole(snap, &n), checkFormat(snap, &n, m.formats.get(n.ID))); err != nil {
 			return fmt.Errorf("node %s: %w", n.DisplayName(), err)
 		}
 	}
@@ -150,9 +151,9 @@ func checkSpec(spec NodeSpec) error {
 	return nil
 }
 
-// mayHaveRole refuses a promotion beyond MaxManagers and a demotion that would
-// leave nobody, or too few who answer, to decide.
-func mayHaveRole(snap *state.Snapshot, n *stack.Node) error {
+// checkRole refuses a promotion beyond MaxManagers, and a demotion that would leave no
+// quorum.
+func checkRole(snap *state.Snapshot, n *stack.Node) error {
 	managers, up := 0, 0
 	for _, other := range snap.Nodes() {
 		if other.ID != n.ID && other.Role == stack.RoleManager {
@@ -176,8 +177,8 @@ func mayHaveRole(snap *state.Snapshot, n *stack.Node) error {
 	return nil
 }
 
-// RemoveNode forgets a node; its certificate is refused from now on. One that
-// is up, or is a manager, goes only with force.
+// RemoveNode removes a node, whose certificate is refused from then on. Removing a
+// manager or a live node needs force.
 func (m *Manager) RemoveNode(ctx context.Context, ref string, force bool) error {
 	if err := m.write.Lock(ctx); err != nil {
 		return fmt.Errorf("remove node %s: %w", ref, err)
@@ -198,7 +199,7 @@ func (m *Manager) RemoveNode(ctx context.Context, ref string, force bool) error 
 	if n.Role == stack.RoleManager {
 		w := *n
 		w.Role = stack.RoleWorker
-		if err := mayHaveRole(snap, &w); err != nil {
+		if err := checkRole(snap, &w); err != nil {
 			return fmt.Errorf("node %s: %w", n.DisplayName(), err)
 		}
 	}
@@ -209,10 +210,9 @@ func (m *Manager) RemoveNode(ctx context.Context, ref string, force bool) error 
 	return nil
 }
 
-// Hello stores what a node tells of itself when it calls. Nodes that are not
-// in the cluster are refused, and so is what no machine says of itself. A node
-// that does not know its address at the moment keeps the one it had: without
-// one it would not be looked after.
+// Hello stores the facts that a node reports, and marks it as up. It refuses unknown
+// nodes and invalid facts. A node that reports no address keeps the stored one,
+// because the failure detector skips nodes without an address.
 func (m *Manager) Hello(ctx context.Context, facts stack.Node) error {
 	if err := facts.CheckFacts(); err != nil {
 		return fmt.Errorf("node %s: what it says of itself: %w: %w", facts.ID, err, runtime.ErrInvalid)
@@ -233,18 +233,18 @@ func (m *Manager) Hello(ctx context.Context, facts stack.Node) error {
 		n.Down, n.Fenced, n.Message, n.Since = false, false, "", time.Now().UnixNano()
 	}
 	m.formats.set(n.ID, facts.Format)
-	if why := lags(snap, &n, m.formats.get(n.ID)); why != "" && n.Role == stack.RoleManager {
+	if why := tooOld(snap, &n, m.formats.get(n.ID)); why != "" && n.Role == stack.RoleManager {
 		m.log.Warn("manager with an old program", "node", n.ID, "host", n.Hostname, "why", why)
 	}
 	changes := m.networks.MoveIngress(snap, &n)
 	if !sameNode(old, &n) {
 		changes = append(changes, state.Change{Node: &n})
 	}
-	_, err := m.write.Propose(ctx, append(changes, m.raise(snap)...))
+	_, err := m.write.Propose(ctx, append(changes, m.raiseFormat(snap)...))
 	return err
 }
 
-// withFacts is a node's record with what the node knows better.
+// withFacts returns n with the fields that the node itself reports.
 func withFacts(n, facts stack.Node) stack.Node {
 	n.Hostname, n.OS, n.Architecture, n.Version = facts.Hostname, facts.OS, facts.Architecture, facts.Version
 	n.NanoCPUs, n.Memory, n.Generic, n.EngineLabels = facts.NanoCPUs, facts.Memory, facts.Generic, facts.EngineLabels
@@ -252,3 +252,5 @@ func withFacts(n, facts stack.Node) stack.Node {
 	n.DataAddr, n.MTU, n.Ranges, n.Addrs, n.Problems = facts.DataAddr, facts.MTU, facts.Ranges, facts.Addrs, facts.Problems
 	return n
 }
+
+func sameNode(a, b *stack.Node) bool { return reflect.DeepEqual(a, b) }

@@ -13,7 +13,7 @@ import (
 func TestNodesAreFoundByWhatPersonsCallThem(t *testing.T) {
 	s := state.New()
 	var changes []state.Change
-	for id, name := range map[string]string{"a9w10": "h1", "h1hbs": "h2", "gksxf": "twin", "h3xyz": "twin"} {
+	for id, name := range map[string]string{"a9w10": "h1", "h1hbs": "h2", "gksxf": "match", "h3xyz": "match"} {
 		changes = append(changes, state.Change{Node: &stack.Node{ID: id, Hostname: name}})
 	}
 	if err := s.Apply(1, state.Command{Changes: changes}); err != nil {
@@ -24,7 +24,7 @@ func TestNodesAreFoundByWhatPersonsCallThem(t *testing.T) {
 			t.Errorf("%s: %v, %v, want %s", ref, n, err, want)
 		}
 	}
-	for ref, want := range map[string]error{"twin": runtime.ErrInvalid, "h": runtime.ErrInvalid, "": runtime.ErrNotFound, "x": runtime.ErrNotFound} {
+	for ref, want := range map[string]error{"match": runtime.ErrInvalid, "h": runtime.ErrInvalid, "": runtime.ErrNotFound, "x": runtime.ErrNotFound} {
 		if n, err := findNode(s.Snapshot(), ref, ""); !errors.Is(err, want) {
 			t.Errorf("%q: %v, %v, want %v", ref, n, err, want)
 		}

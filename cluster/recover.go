@@ -16,10 +16,9 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Recover makes the manager that keeps its state in dataDir the only one, after
-// most of the managers were lost for good. No Manager may be open. After a
-// crash it may be done again. Everything
-// it has stays; the others become workers when they come back.
+// Recover makes the manager in dataDir the only one after quorum was lost for good. It
+// keeps all state; the other managers become workers when they return. No Manager may
+// be open. It is safe to repeat after a crash.
 func Recover(dataDir, node string, log *slog.Logger) error {
 	dir := filepath.Join(dataDir, "cluster")
 	if err := consensus.Recover(consensus.Config{Dir: dir, ID: node, Store: state.New(), Log: log}); err != nil {
@@ -28,11 +27,11 @@ func Recover(dataDir, node string, log *slog.Logger) error {
 	return durable.WriteFile(forcedFile(dataDir), nil, 0o600)
 }
 
-// forcedFile stands from a Recover until the state says so too.
+// forcedFile is the path of a marker that exists from Recover until finishRecovery.
 func forcedFile(dataDir string) string { return filepath.Join(dataDir, "cluster", "forced") }
 
-// unforce stores what a Recover means for the other managers.
-func (m *Manager) unforce(ctx context.Context) error {
+// finishRecovery demotes the other managers after a Recover.
+func (m *Manager) finishRecovery(ctx context.Context) error {
 	path := forcedFile(m.cfg.DataDir)
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -53,15 +52,14 @@ func (m *Manager) unforce(ctx context.Context) error {
 	return durable.Remove(path)
 }
 
-// HandOver gives the lead to another manager.
+// HandOver transfers leadership to another manager.
 func (m *Manager) HandOver(ctx context.Context) error { return leadership(m.raft.Transfer(ctx)) }
 
-// sealKeys is what an archive calls the keys that open what is sealed in it.
+// sealKeys is the name of the archive entry that holds the seal keys.
 const sealKeys = "seal"
 
-// SaveSnapshot writes the state that this manager has as an archive; after
-// Verify it is the cluster's. It holds the keys of what is sealed in it: whoever
-// has the archive can read the secrets.
+// SaveSnapshot writes this manager's state as an archive; call Verify first to get the
+// latest. The archive includes the seal keys, so its holder can read the secrets.
 func (m *Manager) SaveSnapshot(_ context.Context, w io.Writer) error {
 	extra := map[string][]byte{}
 	if m.cfg.SealKeys != nil {
@@ -84,10 +82,10 @@ func InspectSnapshot(r io.Reader) (SnapshotInfo, error) {
 		defer close(counted)
 		var err error
 		n, err = state.Count(pr)
-		_ = pr.CloseWithError(err) // the writer meets it
+		_ = pr.CloseWithError(err) // passes the error to the writer
 	}()
 	h, err := consensus.InspectState(r, pw)
-	_ = pw.CloseWithError(err) // nil is the end
+	_ = pw.CloseWithError(err) // nil means EOF
 	<-counted
 	switch {
 	case err != nil:

@@ -15,10 +15,9 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// RestoreSnapshot replaces the state of the whole cluster by an archive, in one
-// step. What this cluster is stays: its ID, authority, tokens and nodes. A node
-// of the archive that has a namesake here is taken for it; what is sealed is
-// sealed anew with this cluster's keys.
+// RestoreSnapshot atomically replaces the cluster's state with an archive. The cluster
+// keeps its ID, CA, tokens and nodes. Archived nodes are matched to current ones, and
+// sealed data is sealed again with this cluster's keys.
 func (m *Manager) RestoreSnapshot(ctx context.Context, r io.Reader) error {
 	if err := m.write.Lock(ctx); err != nil {
 		return fmt.Errorf("restore snapshot: %w", err)
@@ -36,7 +35,7 @@ func (m *Manager) RestoreSnapshot(ctx context.Context, r io.Reader) error {
 		if err != nil {
 			return fmt.Errorf("%w: keys of the archive: %w", runtime.ErrInvalid, err)
 		}
-		t := transplant{now: now, then: s.Snapshot(), seal: m.cfg.Seal, keys: keys}
+		t := restorer{current: now, archive: s.Snapshot(), seal: m.cfg.Seal, keys: keys}
 		changes, err := t.changes()
 		if err != nil {
 			return err
@@ -50,16 +49,16 @@ func (m *Manager) RestoreSnapshot(ctx context.Context, r io.Reader) error {
 	return nil
 }
 
-// transplant makes the state of an archive that of this cluster.
-type transplant struct {
-	now, then *state.Snapshot
-	seal      vault.Sealer
-	keys      *seal.Ring // of the archive
-	twins     map[string]string
+// restorer adapts the state of an archive to this cluster.
+type restorer struct {
+	current, archive *state.Snapshot
+	seal             vault.Sealer
+	keys             *seal.Ring // of the archive
+	matches          map[string]string
 }
 
-func (t *transplant) changes() ([]state.Change, error) {
-	t.twins = twins(t.then.Nodes(), t.now.Nodes())
+func (t *restorer) changes() ([]state.Change, error) {
+	t.matches = matchNodes(t.archive.Nodes(), t.current.Nodes())
 	out := t.nodes()
 	for _, part := range []func() ([]state.Change, error){t.cluster, t.stacks, t.contents} {
 		more, err := part()
@@ -68,26 +67,25 @@ func (t *transplant) changes() ([]state.Change, error) {
 		}
 		out = append(out, more...)
 	}
-	for _, v := range t.then.Volumes() {
-		if twin := t.twins[v.Node]; twin != "" && twin != v.Node {
+	for _, v := range t.archive.Volumes() {
+		if match := t.matches[v.Node]; match != "" && match != v.Node {
 			moved := *v
-			moved.Node = twin
+			moved.Node = match
 			out = append(out, state.Change{Volume: &moved})
 		}
 	}
 	return out, nil
 }
 
-// twins tells which node of this cluster a node of the archive is: the one of
-// its ID, or else the only one of its host name.
-func twins(then, now []*stack.Node) map[string]string {
+// matchNodes maps archived nodes to current ones, by ID or else by a unique host name.
+func matchNodes(archived, now []*stack.Node) map[string]string {
 	is, named := map[string]bool{}, map[string][]string{}
 	for _, n := range now {
 		is[n.ID] = true
 		named[n.Hostname] = append(named[n.Hostname], n.ID)
 	}
 	out := map[string]string{}
-	for _, n := range then {
+	for _, n := range archived {
 		if list := named[n.Hostname]; is[n.ID] {
 			out[n.ID] = n.ID
 		} else if len(list) == 1 && n.Hostname != "" {
@@ -97,18 +95,19 @@ func twins(then, now []*stack.Node) map[string]string {
 	return out
 }
 
-// nodes are those of now. One that has no labels yet gets those of its twin.
-func (t *transplant) nodes() (out []state.Change) {
+// nodes keeps the current nodes. One without labels inherits those of its archived
+// match.
+func (t *restorer) nodes() (out []state.Change) {
 	labels := map[string]map[string]string{}
-	for _, n := range t.then.Nodes() {
-		if t.now.Node(n.ID) == nil {
+	for _, n := range t.archive.Nodes() {
+		if t.current.Node(n.ID) == nil {
 			out = append(out, state.Change{Delete: &state.Key{Table: state.TableNode, Name: n.ID}})
 		}
-		if twin := t.twins[n.ID]; twin != "" && len(n.Labels) > 0 {
-			labels[twin] = n.Labels
+		if match := t.matches[n.ID]; match != "" && len(n.Labels) > 0 {
+			labels[match] = n.Labels
 		}
 	}
-	for _, n := range t.now.Nodes() {
+	for _, n := range t.current.Nodes() {
 		c := *n
 		if len(c.Labels) == 0 {
 			c.Labels = maps.Clone(labels[c.ID])
@@ -118,15 +117,16 @@ func (t *transplant) nodes() (out []state.Change) {
 	return out
 }
 
-// cluster keeps what nodes hold certificates and keys of.
-func (t *transplant) cluster() ([]state.Change, error) {
-	c := *t.now.Cluster()
-	if then := t.then.Cluster(); then != nil {
+// cluster restores the settings and keeps the fields that the nodes' certificates and
+// keys depend on.
+func (t *restorer) cluster() ([]state.Change, error) {
+	c := *t.current.Cluster()
+	if archived := t.archive.Cluster(); archived != nil {
 		port := c.Settings.DataPathPort
-		c.Settings = then.Settings
+		c.Settings = archived.Settings
 		c.Settings.DataPathPort = port
-		if len(then.SumKey) > 0 { // the sums of the contents are of it
-			key, err := t.again(then.SumKey, vault.AboutSums)
+		if len(archived.SumKey) > 0 { // the archived sums were made with this key
+			key, err := t.reseal(archived.SumKey, vault.AboutSums)
 			if err != nil {
 				return nil, err
 			}
@@ -137,19 +137,19 @@ func (t *transplant) cluster() ([]state.Change, error) {
 	return []state.Change{{Cluster: &c}}, nil
 }
 
-// stacks have their logins, and a home among the nodes of now.
-func (t *transplant) stacks() (out []state.Change, err error) {
-	for _, s := range t.then.Stacks() {
+// stacks reseals the credentials of stacks and maps their home nodes.
+func (t *restorer) stacks() (out []state.Change, err error) {
+	for _, s := range t.archive.Stacks() {
 		c := *s
-		twin := t.twins[c.Spec.Home]
-		if len(c.Logins) == 0 && (twin == "" || twin == c.Spec.Home) {
+		match := t.matches[c.Spec.Home]
+		if len(c.Logins) == 0 && (match == "" || match == c.Spec.Home) {
 			continue
 		}
-		if twin != "" {
-			c.Spec.Home = twin
+		if match != "" {
+			c.Spec.Home = match
 		}
 		if len(c.Logins) > 0 {
-			if c.Logins, err = t.again(c.Logins, vault.AboutLogins(c.Name)); err != nil {
+			if c.Logins, err = t.reseal(c.Logins, vault.AboutLogins(c.Name)); err != nil {
 				return nil, err
 			}
 		}
@@ -158,16 +158,16 @@ func (t *transplant) stacks() (out []state.Change, err error) {
 	return out, nil
 }
 
-// contents are those of secrets and configs.
-func (t *transplant) contents() (out []state.Change, err error) {
-	for _, s := range t.then.Secrets() {
+// contents reseals secrets and configs.
+func (t *restorer) contents() (out []state.Change, err error) {
+	for _, s := range t.archive.Secrets() {
 		c := *s
 		if c.Versions, err = t.versions(vault.Secret, s.Versions); err != nil {
 			return nil, err
 		}
 		out = append(out, state.Change{Secret: &c})
 	}
-	for _, s := range t.then.Configs() {
+	for _, s := range t.archive.Configs() {
 		c := *s
 		if c.Versions, err = t.versions(vault.Config, s.Versions); err != nil {
 			return nil, err
@@ -177,9 +177,9 @@ func (t *transplant) contents() (out []state.Change, err error) {
 	return out, nil
 }
 
-func (t *transplant) versions(kind string, list []state.Content) (out []state.Content, err error) {
+func (t *restorer) versions(kind string, list []state.Content) (out []state.Content, err error) {
 	for _, v := range list {
-		if v.Sealed, err = t.again(v.Sealed, vault.AboutContent(kind, v.Sum)); err != nil {
+		if v.Sealed, err = t.reseal(v.Sealed, vault.AboutContent(kind, v.Sum)); err != nil {
 			return nil, err
 		}
 		out = append(out, v)
@@ -187,8 +187,8 @@ func (t *transplant) versions(kind string, list []state.Content) (out []state.Co
 	return out, nil
 }
 
-// again seals with this cluster's key what was sealed with one of the archive's.
-func (t *transplant) again(sealed []byte, about string) ([]byte, error) {
+// reseal seals data from the archive with this cluster's key.
+func (t *restorer) reseal(sealed []byte, about string) ([]byte, error) {
 	if _, err := t.seal.Open(sealed, about); err == nil {
 		return sealed, nil
 	}

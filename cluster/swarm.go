@@ -8,7 +8,7 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Errors that tell the API where to turn. Whoever returns one of them wraps it.
+// Errors that tell the API whether and where to retry. They are always wrapped.
 var (
 	// ErrNotLeader: this node does not lead, or not any more, and nothing of
 	// what was asked has been done. It may be asked again, of the leader.
@@ -18,14 +18,14 @@ var (
 	ErrLeaderLost = errors.New("the leader changed before the outcome was known")
 	// ErrUnreachable: no connection to that node can be made.
 	ErrUnreachable = errors.New("node cannot be reached")
-	// ErrInSwarm: the node is part of a cluster already, or of none, and what was asked needs the other.
+	// ErrInSwarm: the request needs a member and this node is none, or the reverse.
 	ErrInSwarm = errors.New("this node's place in a swarm does not allow it")
 )
 
-// Settings of a cluster that a person may change.
+// Settings are the cluster's settings that a user may change.
 type Settings = state.Settings
 
-// LocalState says how this node stands to a cluster.
+// LocalState is the state of this node's membership.
 type LocalState string
 
 // The states of a node.
@@ -36,7 +36,7 @@ const (
 	Broken  LocalState = "error" // LocalStatus.Error says why
 )
 
-// LocalStatus is what a node knows of itself without asking another.
+// LocalStatus is what a node knows about itself without asking another.
 type LocalStatus struct {
 	Node      string
 	State     LocalState
@@ -51,42 +51,42 @@ type LocalStatus struct {
 type Swarm struct {
 	ID               string
 	Created, Updated int64  // Unix nanoseconds
-	Version          uint64 // of the record; an update names the one it builds on
+	Version          uint64 // of the record, for optimistic locking
 	Settings         Settings
 	Roots            []byte // PEM, all that are trusted
 	IssuerSubject    []byte // raw subject of the certificate that signs
 	IssuerKey        []byte // its raw public key
 	Rotating         bool   // a rotation of the CA is under way
 	RotationLeft     int    // nodes whose certificate is still of an older root
-	WorkerToken      string // as a person passes it to `dhow swarm join`
+	WorkerToken      string // in the form that `dhow swarm join` takes
 	ManagerToken     string
 }
 
 // NodeStatus is one node of the cluster.
 type NodeStatus struct {
 	stack.Node
-	Version   uint64 // of the record; an update names the one it builds on
+	Version   uint64 // of the record, for optimistic locking
 	Updated   int64  // Unix nanoseconds
 	Leader    bool
-	Reachable bool // of a manager: it answers the leader
+	Reachable bool // a manager that answers the leader
 	Certificate
 }
 
-// Certificate is who signed a node's certificate.
+// Certificate describes the issuer of a node's certificate.
 type Certificate struct {
 	Roots         []byte // PEM, that the node trusts
 	IssuerSubject []byte
 	IssuerKey     []byte
 }
 
-// NodeSpec is what a person decides about a node.
+// NodeSpec holds the fields of a node that a user sets.
 type NodeSpec struct {
 	Role         stack.Role
 	Availability stack.Availability
 	Labels       map[string]string
 }
 
-// InitOptions open this node's cluster to others.
+// InitOptions are the options of `swarm init`.
 type InitOptions struct {
 	Listen, Advertise string // host:port, host, or the name of an interface; "": the default port on all addresses, the address of the default route
 	DataPath          string // address or interface of traffic between containers; "": Advertise's
@@ -95,7 +95,7 @@ type InitOptions struct {
 	Availability      stack.Availability
 }
 
-// JoinOptions make this node one of another's cluster.
+// JoinOptions are the options of `swarm join`.
 type JoinOptions struct {
 	Listen, Advertise, DataPath string // as in InitOptions
 	Remotes                     []string
@@ -106,7 +106,7 @@ type JoinOptions struct {
 // RotateTokens says which join tokens are replaced.
 type RotateTokens struct{ Worker, Manager bool }
 
-// RotateCA says what the new root is; the zero value makes one.
+// RotateCA names the new root. The zero value generates one.
 type RotateCA struct{ Cert, Key []byte } // PEM
 
 // SnapshotInfo describes a saved snapshot.

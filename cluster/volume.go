@@ -13,7 +13,7 @@ import (
 	"github.com/dhow-project/dhow/runtime"
 )
 
-// VolumeNode is the node that a volume is bound to; "": none.
+// VolumeNode returns the node that a volume is bound to, or "".
 func (m *Manager) VolumeNode(name string) string {
 	if v := m.store.Snapshot().Volume(name); v != nil {
 		return v.Node
@@ -21,10 +21,9 @@ func (m *Manager) VolumeNode(name string) string {
 	return ""
 }
 
-// BindVolume takes in that the content of a volume came to a node from a backup or
-// an archive; made says that there was no such volume there. What uses the volume
-// runs on this node from now on. A volume that lies on another node that is up
-// stays the one: that is runtime.ErrConflict when this one was made beside it.
+// BindVolume records that a volume was restored or imported on a node, so that its
+// users run there from now on. made says that this created the volume. A binding to
+// another live node that has the volume stays; with made, that is runtime.ErrConflict.
 func (m *Manager) BindVolume(ctx context.Context, name, node string, made bool) error {
 	if err := m.write.Lock(ctx); err != nil {
 		return fmt.Errorf("bind volume %s: %w", name, err)
@@ -37,7 +36,7 @@ func (m *Manager) BindVolume(ctx context.Context, name, node string, made bool) 
 	case snap.Node(node) == nil:
 		return fmt.Errorf("bind volume %s: node %s: %w", name, node, runtime.ErrNotFound)
 	case rec == nil && !made, rec != nil && rec.Node == node:
-		return nil // each node may have one of its own
+		return nil // an unbound volume may exist on every node
 	case rec != nil && m.hasVolume(snap, rec.Node, name):
 		if !made {
 			return nil
@@ -59,9 +58,9 @@ func (m *Manager) BindVolume(ctx context.Context, name, node string, made bool) 
 	return nil
 }
 
-// ClaimVolume binds a volume that is about to be made for a container that is no
-// task: services that use it run on this node then, and wait for it when it is
-// down. One that is bound to another node is runtime.ErrConflict.
+// ClaimVolume binds a volume that a node is about to create for a standalone
+// container. Services that use it then run on that node, and wait while it is down. A
+// binding to another node is runtime.ErrConflict.
 func (m *Manager) ClaimVolume(ctx context.Context, name, node string) error {
 	if err := m.write.Lock(ctx); err != nil {
 		return fmt.Errorf("claim volume %s: %w", name, err)
@@ -118,17 +117,19 @@ func (m *Manager) AwaitVolume(ctx context.Context, name, node string) error {
 	return nil
 }
 
-// restoredLabel is on the record of a volume whose content came from a backup or
-// an archive. Its value are the nodes that had the volume before, separated by commas.
+// restoredLabel marks the record of a restored or imported volume. Its value lists the
+// nodes that held the volume before, separated by commas.
 const restoredLabel = "dhow.restored"
 
-// holdersBefore adds a node to those that had a volume before now has it.
+// holdersBefore adds node to a list of previous holders and removes now, the new
+// holder.
 func holdersBefore(list, node, now string) string {
 	before := slices.DeleteFunc(append(strings.Split(list, ","), node), func(id string) bool { return id == "" || id == now })
 	return strings.Join(before[max(0, len(before)-maxBefore):], ",")
 }
 
-// maxBefore bounds the list: a node that was lost many losses ago does not come back.
+// maxBefore bounds that list. A node that was lost so many restores ago will not
+// return.
 const maxBefore = 16
 
 func wasRestored(v *state.Volume) bool {
@@ -136,9 +137,9 @@ func wasRestored(v *state.Volume) bool {
 	return is
 }
 
-// restored are the volumes that a restore has given to a node, with the nodes
-// whose volume of that name is not the one any more: who had it before, and, when
-// such a node was removed, who came into the cluster since: it may be among them.
+// restored lists the restored volumes with the nodes whose copy is stale. These are
+// the previous holders and, if one of them was removed, all nodes that joined since,
+// because it may have rejoined under a new ID.
 func restored(snap *state.Snapshot) (out []dispatch.Restored) {
 	for _, v := range snap.Volumes() {
 		if !wasRestored(v) {
@@ -159,8 +160,8 @@ func restored(snap *state.Snapshot) (out []dispatch.Restored) {
 	return out
 }
 
-// ForgetVolume drops what is known of a volume's node: the volume was removed,
-// or its node will not come back. The next task that uses it binds it anew.
+// ForgetVolume drops a volume's binding, after the volume was removed or its node was
+// lost. The next task that uses it binds it again.
 func (m *Manager) ForgetVolume(ctx context.Context, name string) error {
 	if err := m.write.Lock(ctx); err != nil {
 		return fmt.Errorf("forget volume %s: %w", name, err)

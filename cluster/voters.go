@@ -13,18 +13,16 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// voterStep is the next step that brings consensus in line with the nodes'
-// roles; at most one field is set.
+// voterStep is one change to the Raft group. At most one field is set.
 type voterStep struct {
-	add    string // node that is to get a vote
-	remove string // node that is to lose its part
+	add    string // ID of the node to add
+	remove string // ID of the node to remove
 }
 
-// nextVoter decides one step. Those that are no nodes any more go first: they
-// cannot answer, and a majority is to be found without them. Then managers are
-// added before others go, so that a replacement never leaves fewer than there
-// were; the leader itself goes last. tried holds nodes that could not be added a
-// moment ago.
+// nextVoter returns the next step that aligns the Raft group with the nodes' roles.
+// Removed nodes go first, because they cannot contribute to a quorum. Additions come
+// before other removals, so a replacement never shrinks the group. The leader goes
+// last. tried holds the nodes whose addition has just failed.
 func nextVoter(nodes []*stack.Node, members []consensus.Member, self string, tried map[string]bool) voterStep {
 	votes := map[string]bool{}
 	for _, v := range members {
@@ -54,12 +52,12 @@ func nextVoter(nodes []*stack.Node, members []consensus.Member, self string, tri
 	return voterStep{}
 }
 
-// errTryAgain makes follow come back: some managers could not be given a vote.
+// errTryAgain makes follow retry after some managers could not be added.
 var errTryAgain = errors.New("managers without a vote are tried again")
 
-// addPatience is how long a node may take to come and catch up before the next
-// step is looked at. It stays without a vote until then, and is tried again.
-const addPatience = 10 * time.Second
+// addTimeout is how long a new manager may take to catch up. After that the other
+// steps go first, and it is tried again.
+const addTimeout = 10 * time.Second
 
 // followRoles brings consensus in line with the nodes' roles while this manager leads.
 func (m *Manager) followRoles(ctx context.Context) error {
@@ -90,10 +88,10 @@ func (m *Manager) followRoles(ctx context.Context) error {
 	})
 }
 
-// addVoter gives a node a vote, as long as that is the next thing to do: a node
-// that is demoted or removed meanwhile is not waited for.
+// addVoter adds a node to the Raft group. It gives up if the node is demoted, removed
+// or marked down meanwhile.
 func (m *Manager) addVoter(ctx context.Context, node string) error {
-	ctx, cancel := context.WithTimeout(ctx, addPatience)
+	ctx, cancel := context.WithTimeout(ctx, addTimeout)
 	defer cancel()
 	var watch sync.WaitGroup
 	defer watch.Wait()

@@ -138,7 +138,7 @@ func (a Allocator) UpgradeNetworks(snap *state.Snapshot, c *state.Cluster) (chan
 				}
 			}
 			limits := constraints(snap, c, others)
-			limits.Nodes = nil // it has its subnets, whatever nodes say of them now
+			limits.Nodes = nil // it keeps its subnets even if a node now uses them
 			if err := a.assign(&whole, c, all, limits); err != nil {
 				a.Log.Error("a network stays on single nodes", "error", err)
 				continue

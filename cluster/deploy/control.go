@@ -13,7 +13,7 @@ import (
 
 // ControlOptions are the options of Control.
 type ControlOptions struct {
-	Volumes  bool           // with Remove: anonymous volumes of the containers too
+	Volumes  bool           // ActionRemove also removes anonymous volumes
 	Services []string       // empty: all of the stack
 	Grace    *time.Duration // between stop signal and kill; nil: the specs' own
 }

@@ -54,7 +54,7 @@ func (d *Deployer) networkChange(snap *state.Snapshot, want stack.Network, used 
 	if old != nil && old.Name != want.Name { // found by ID
 		old = nil
 	}
-	left := snap.Stack(want.Stack) == nil // behind by a stack that is gone: somebody was in it
+	left := snap.Stack(want.Stack) == nil // a removed stack left the network behind
 	switch {
 	case old == nil:
 		return d.cfg.Networks.Network(snap, want, used, now)

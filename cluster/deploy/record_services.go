@@ -35,7 +35,7 @@ func storeService(snap *state.Snapshot, p *plan.Plan, opt plan.Options, name str
 	}}
 	c.Hold = step.Hold
 	c.NewVersion = old == nil || step.Action == plan.Recreate && !step.Resume || step.Hold || step.Action == plan.Create && old.Hash != c.Hash
-	var given *stack.Service // what its containers have
+	var given *stack.Service // the spec of the containers that stay
 	if !c.NewVersion {
 		given = &old.Spec
 	}

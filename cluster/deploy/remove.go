@@ -13,7 +13,7 @@ import (
 
 // RemoveOptions are the options of RemoveStack.
 type RemoveOptions struct {
-	Volumes  bool           // anonymous volumes of its containers too
+	Volumes  bool           // also remove anonymous volumes
 	Services []string       // only these; the stack stays. Empty: all of the stack
 	Grace    *time.Duration // between stop signal and kill; nil: the specs' own
 }

@@ -42,7 +42,7 @@ func PinLocal(ctx context.Context, s stack.Stack, images Images) map[string]stac
 		ref := [2]string{c.Image, c.Platform}
 		pin, known := seen[ref]
 		if !known {
-			if img, err := images.Image(ctx, c.Image, c.Platform); err == nil { // absent: it is looked for elsewhere
+			if img, err := images.Image(ctx, c.Image, c.Platform); err == nil { // a missing image is looked up elsewhere
 				pin = stack.Pin{Digest: img.Target, ImageID: img.ID, Platforms: img.Platforms}
 			}
 			seen[ref] = pin

@@ -11,7 +11,7 @@ import (
 // dispatcher recognizes an unchanged content by its address in memory.
 type contentCache struct {
 	mu       sync.Mutex
-	now, old map[string][]byte // guarded by mu: two generations, so that what nobody asks for goes
+	now, old map[string][]byte // guarded by mu; two generations, so unused entries expire
 	size     int               // guarded by mu: bytes in now
 }
 

@@ -48,7 +48,7 @@ func (vt *Vault) ensureSumKey(snap *state.Snapshot) (key sumKey, store []state.C
 // sum identifies a content by 32 hex digits.
 func (k sumKey) sum(kind, name string, data []byte) string {
 	h := hmac.New(sha256.New, k)
-	_, _ = io.WriteString(h, kind+"\x00"+name+"\x00") // a hash takes all
+	_, _ = io.WriteString(h, kind+"\x00"+name+"\x00") // writing to a hash never fails
 	h.Write(data)
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
@@ -59,7 +59,7 @@ func (k sumKey) withSum(snap *state.Snapshot, kind string, v stack.Secret) stack
 		v.Sum = externalSum(snap, kind, v.Name)
 		return v
 	case v.Data == nil:
-		v.Data = []byte{} // nil is a content that is not at hand
+		v.Data = []byte{} // nil would mean that the content was not supplied
 	}
 	v.Sum = k.sum(kind, v.Name, v.Data)
 	return v

@@ -44,7 +44,7 @@ func (vt *Vault) Content(snap *state.Snapshot, kind, name, sum string) ([]byte, 
 	if sum == "" {
 		sum = rec.spec.Sum
 	}
-	if sum == "" { // of a time when nothing was sealed
+	if sum == "" { // an older release stored it unsealed
 		return rec.spec.Data, !rec.gone
 	}
 	sealed, ok := rec.version(sum)

@@ -58,7 +58,7 @@ func (vt *Vault) addVersion(old *record, stackName string, f File, refs *referen
 	if _, ok := now.version(f.Spec.Sum); ok {
 		return now, nil
 	}
-	if f.Spec.Data == nil { // of an earlier revision
+	if f.Spec.Data == nil { // a rollback supplies only the sum
 		return nil, fmt.Errorf("its content of that time is not kept any more: %w", runtime.ErrNotFound)
 	}
 	sealed, err := vt.keys.Seal(f.Spec.Data, AboutContent(f.Kind, f.Spec.Sum))
@@ -109,7 +109,7 @@ func CheckUnshared(snap *state.Snapshot, stackName string) error {
 // in the versions of services and in the revisions of stacks.
 type references struct {
 	snap *state.Snapshot
-	sums map[string]bool // nil until asked for: it takes a look at everything
+	sums map[string]bool // built on first use, because that scans every stack
 }
 
 func (r *references) has(sum string) bool {

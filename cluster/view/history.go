@@ -44,26 +44,26 @@ func History(snap *state.Snapshot, name string, now time.Time) ([]stack.Revision
 // result is its final state.Outcome.
 func Progress(snap *state.Snapshot, s *state.Stack, r *state.Revision, now time.Time) (result, message string, over bool) {
 	var back, waits []string
-	turning, held := false, false
+	reverting, halted := false, false
 	for _, step := range r.Changes {
 		if step.Kind != plan.Service || step.Action == plan.Remove {
 			continue
 		}
 		sv := snap.Service(s.Name, step.Name)
 		if sv == nil || sv.Removing || sv.Desired != stack.DesiredRun {
-			continue // a person wants something else by now
+			continue // the user has since stopped or removed it
 		}
 		u := sv.Update
 		if u != nil && u.Started < r.Time {
-			u = nil // of a revision before
+			u = nil // it belongs to an earlier revision
 		}
 		st := serviceStatus(snap, sv)
 		switch {
 		case u.Backwards():
 			back = append(back, because(sv.Name, u.Message))
-			turning = turning || u.State != stack.RollbackCompleted
+			reverting = reverting || u.State != stack.RollbackCompleted
 		case u != nil && u.State == stack.UpdatePaused:
-			held = true
+			halted = true
 			waits = append(waits, because(sv.Name, u.Message))
 		case !st.Ready && st.Message != "":
 			waits = append(waits, because(sv.Name, st.Message))
@@ -74,9 +74,9 @@ func Progress(snap *state.Snapshot, s *state.Stack, r *state.Revision, now time.
 		}
 	}
 	switch {
-	case turning:
+	case reverting:
 		return rollingBack, strings.Join(back, "; "), false
-	case held:
+	case halted:
 		return paused, strings.Join(waits, "; "), false
 	case len(waits) > 0:
 		return inProgress, strings.Join(waits, "; "), false

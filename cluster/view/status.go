@@ -92,10 +92,10 @@ func serviceStatus(snap *state.Snapshot, sv *state.Service) stack.ServiceStatus 
 		}
 		st.Updated += count(t.Version == sv.Version)
 		behind := max(t.Wanted, t.Restarts) > t.Status.Restarts && t.Node != ""
-		switch h := t.Status.Health; t.Status.State {
+		switch t.Status.State {
 		case stack.TaskRunning:
 			st.Running++
-			if h == "" || h == "healthy" {
+			if h := t.Status.Health; h == "" || h == "healthy" {
 				st.Healthy++
 				ready += count(!behind && !job && !replacing(snap, t))
 			}

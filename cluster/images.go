@@ -11,15 +11,15 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// ImagesWanted says for images, each by an ID of the caller's and with all
-// digests and names that it has, which stack has it in a version or a revision
-// that is kept; when several do, the first by name. Others are left out.
+// ImagesWanted reports which images a kept service version or revision uses. images
+// maps the caller's IDs to all digests and names of an image. The result maps the IDs
+// of used images to the first such stack by name.
 func (m *Manager) ImagesWanted(ctx context.Context, images map[string][]string) (map[string]string, error) {
 	if err := m.Verify(ctx); err != nil { // an older state may lack the revision that needs an image
 		return nil, fmt.Errorf("images that stacks want: %w", err)
 	}
 	keys := map[string]string{} // the first stack that has it
-	err := m.revised.each(m.store.Snapshot(), func(i StackImage) {
+	err := m.images.each(m.store.Snapshot(), func(i StackImage) {
 		for _, k := range i.Keys() {
 			if first := keys[k]; first == "" || i.Stack < first {
 				keys[k] = i.Stack
@@ -46,7 +46,7 @@ func (m *Manager) HasStack(name string) bool {
 	return s != nil && !s.Removing
 }
 
-// StackImage is an image that a stack has.
+// StackImage is an image that a stack uses.
 type StackImage struct {
 	Stack    string `json:"stack"`
 	Image    string `json:"image"` // as the file names it
@@ -59,7 +59,7 @@ func imageOf(stackName string, c stack.ContainerSpec) StackImage {
 	return StackImage{stackName, c.Image, c.Digest, c.ImageID, c.Platform}
 }
 
-// Keys list what it may be known by: its pinned digests, or without any its name.
+// Keys returns the pinned digests of the image, or its name if it is not pinned.
 func (i StackImage) Keys() (keys []string) {
 	for _, d := range []string{i.Digest, i.ImageID} {
 		if d != "" {
@@ -72,7 +72,7 @@ func (i StackImage) Keys() (keys []string) {
 	return keys
 }
 
-// StackImages are the images that a stack has now.
+// StackImages returns the images of a stack's current services.
 func (m *Manager) StackImages(stackName string) (out []StackImage) {
 	for _, sv := range m.store.Snapshot().Services(stackName) {
 		if !sv.Removing {
@@ -82,7 +82,7 @@ func (m *Manager) StackImages(stackName string) (out []StackImage) {
 	return out
 }
 
-// RunningOn are the nodes on which tasks of a stack run an image.
+// RunningOn returns the nodes on which the stack's tasks run the image.
 func (m *Manager) RunningOn(i StackImage) (nodes []string) {
 	for _, t := range m.store.Snapshot().Tasks(i.Stack) {
 		if t.Status.State == stack.TaskRunning && t.Status.ImageID != "" && t.Status.ImageID == i.ImageID {
@@ -92,10 +92,10 @@ func (m *Manager) RunningOn(i StackImage) (nodes []string) {
 	return nodes
 }
 
-// KeptImages are the images of all stacks, now and in revisions that are kept.
+// KeptImages returns the images of all stacks and of their kept revisions.
 func (m *Manager) KeptImages() (out []StackImage, err error) {
 	seen := map[StackImage]bool{}
-	err = m.revised.each(m.store.Snapshot(), func(i StackImage) {
+	err = m.images.each(m.store.Snapshot(), func(i StackImage) {
 		if !seen[i] {
 			seen[i] = true
 			out = append(out, i)
@@ -104,8 +104,8 @@ func (m *Manager) KeptImages() (out []StackImage, err error) {
 	return out, err
 }
 
-// imageKey is a reference without what the field leaves out: "redis" for
-// docker.io/library/redis:latest. A digest, also one behind a name, is itself.
+// imageKey normalizes a reference: docker.io/library/redis:latest becomes "redis", and
+// a reference with a digest becomes the digest.
 func imageKey(ref string) string {
 	if _, digest, ok := strings.Cut(ref, "@"); ok {
 		return digest
@@ -114,9 +114,9 @@ func imageKey(ref string) string {
 	return strings.TrimSuffix(ref, ":latest")
 }
 
-// revisedImages remembers the images of revisions, which never change and are
-// stored compressed.
-type revisedImages struct {
+// revisionImages caches the images of revisions, which are immutable and stored
+// compressed.
+type revisionImages struct {
 	mu   sync.Mutex
 	seen map[revisionID][]StackImage // guarded by mu
 }
@@ -127,15 +127,15 @@ type revisionID struct {
 	time   int64 // a stack that was taken down begins with 1 again
 }
 
-// each calls f for the images of all stacks, in their order; some come several times.
-func (r *revisedImages) each(snap *state.Snapshot, f func(StackImage)) error {
+// each calls f for the images of all stacks, in order. It may repeat an image.
+func (r *revisionImages) each(snap *state.Snapshot, f func(StackImage)) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	seen := map[revisionID][]StackImage{}
 	for _, s := range snap.Stacks() {
 		for _, sv := range snap.Services(s.Name) {
 			f(imageOf(s.Name, sv.Spec.Container))
-			if !settled(sv.Update) { // tasks of earlier versions run, or come back
+			if !settled(sv.Update) { // earlier versions still run, or a rollback may restore them
 				for _, v := range sv.History {
 					f(imageOf(s.Name, v.Spec.Container))
 				}

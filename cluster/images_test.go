@@ -11,6 +11,7 @@ import (
 // Images of the current definition and of kept revisions are wanted, by their
 // digest whatever the name means now; those of older ones are not.
 func TestImagesWanted(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	const deployments = state.KeepRevisions + 2
 	id := func(i int) string { return fmt.Sprintf("sha256:%064d", i) }

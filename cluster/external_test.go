@@ -56,6 +56,7 @@ func TestALentNetworkStays(t *testing.T) {
 
 // What a container had kept goes with the next down of the stack.
 func TestALeftNetworkGoesWithTheNextDown(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.up(shop(svc("web", "web:1", 1)))
 	_, err := w.m.EnterNetwork(t.Context(), stack.Endpoint{ID: "c1", Network: "shop_default", Node: w.m.NodeID(), Name: "box"})

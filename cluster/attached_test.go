@@ -21,6 +21,7 @@ func subnetted(cidr string, services ...stack.Service) stack.Stack {
 // A network in which somebody else is than the tasks of its stack is not made
 // again under his feet: his addresses would be given to others.
 func TestANetworkWithGuestsIsNotMadeAgain(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.up(subnetted("10.80.0.0/24", svc("web", "web:1", 1)))
 	w.until("ready", ready)
@@ -44,6 +45,7 @@ func TestANetworkWithGuestsIsNotMadeAgain(t *testing.T) {
 // A network with a container of nobody's outlives its stack, and the next up
 // takes it over, or makes it anew once it is empty.
 func TestANetworkWithGuestsOutlivesItsStack(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.up(subnetted("10.80.0.0/24", svc("web", "web:1", 1)))
 	w.until("ready", ready)

@@ -2,10 +2,8 @@ package cluster
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -17,16 +15,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// What sealed bytes of the cluster's record are about.
-const (
-	aboutCA      = "cluster/ca"
-	aboutWorker  = "cluster/token/worker"
-	aboutManager = "cluster/token/manager"
-	aboutGossip  = "cluster/gossip"
-)
-
-// Open is the cluster's record when other nodes may join.
-func (m *Manager) open() (*state.Cluster, error) {
+// swarmRecord returns the cluster's record, or ErrInSwarm before `swarm init`.
+func (m *Manager) swarmRecord() (*state.Cluster, error) {
 	c := m.store.Snapshot().Cluster()
 	if c == nil || !c.Open {
 		return nil, fmt.Errorf("this machine is alone; `dhow swarm init` lets others join: %w", ErrInSwarm)
@@ -34,9 +24,8 @@ func (m *Manager) open() (*state.Cluster, error) {
 	return c, nil
 }
 
-// OpenCluster lets others join: it makes the certificate authority, the join
-// tokens and the keys of the gossip, unless they exist, and stores where this
-// node can be reached.
+// OpenCluster lets other nodes join. It stores this node's addresses and, on the first
+// call, creates the CA, the join tokens, the gossip key and the ingress network.
 func (m *Manager) OpenCluster(ctx context.Context, self stack.Node, set Settings) error {
 	if err := m.write.Lock(ctx); err != nil {
 		return err
@@ -52,7 +41,7 @@ func (m *Manager) OpenCluster(ctx context.Context, self stack.Node, set Settings
 		return err
 	}
 	if !c.Open {
-		if err := m.equip(&c); err != nil {
+		if err := m.authority.generate(&c); err != nil {
 			return err
 		}
 		c.Open, c.Settings = true, set
@@ -74,55 +63,9 @@ func (m *Manager) OpenCluster(ctx context.Context, self stack.Node, set Settings
 	return err
 }
 
-// equip makes what a cluster needs to have more than one node.
-func (m *Manager) equip(c *state.Cluster) error {
-	ca, err := identity.NewCA(c.ID, time.Now())
-	if err != nil {
-		return err
-	}
-	if c.CA, err = m.sealCA(ca); err != nil {
-		return err
-	}
-	if err := m.newTokens(c, RotateTokens{Worker: true, Manager: true}); err != nil {
-		return err
-	}
-	key := make([]byte, 32)
-	rand.Read(key) // never fails
-	sealed, err := m.cfg.Seal.Seal(key, aboutGossip)
-	c.Gossip = [][]byte{sealed}
-	return err
-}
-
-func (m *Manager) sealCA(ca identity.CA) (*state.CA, error) {
-	key, err := m.cfg.Seal.Seal(ca.Key, aboutCA)
-	if err != nil {
-		return nil, err
-	}
-	digest, err := ca.Digest()
-	return &state.CA{Roots: ca.Roots, Cert: ca.Cert, Cross: ca.Cross, Key: key, Digest: digest}, err
-}
-
-func (m *Manager) openCA(c *state.Cluster) (identity.CA, error) {
-	if c.CA == nil {
-		return identity.CA{}, errors.New("the cluster has no certificate authority")
-	}
-	key, err := m.cfg.Seal.Open(c.CA.Key, aboutCA)
-	return identity.CA{Roots: c.CA.Roots, Cert: c.CA.Cert, Cross: c.CA.Cross, Key: key}, err
-}
-
-func (m *Manager) newTokens(c *state.Cluster, which RotateTokens) (err error) {
-	if which.Worker {
-		c.Tokens.Worker, err = m.cfg.Seal.Seal([]byte(identity.NewToken(c.CA.Digest)), aboutWorker)
-	}
-	if which.Manager && err == nil {
-		c.Tokens.Manager, err = m.cfg.Seal.Seal([]byte(identity.NewToken(c.CA.Digest)), aboutManager)
-	}
-	return err
-}
-
 // Swarm describes the cluster, with its join tokens.
 func (m *Manager) Swarm(context.Context) (Swarm, error) {
-	c, err := m.open()
+	c, err := m.swarmRecord()
 	if err != nil {
 		return Swarm{}, err
 	}
@@ -152,23 +95,23 @@ func (m *Manager) Swarm(context.Context) (Swarm, error) {
 	return out, nil
 }
 
-// UpdateSwarm replaces the settings, and the join tokens that are named. A
-// version other than the record's is refused; 0 is any.
+// UpdateSwarm replaces the settings and the selected join tokens. It fails if version
+// is neither 0 nor the record's current version.
 func (m *Manager) UpdateSwarm(ctx context.Context, version uint64, set Settings, rotate RotateTokens) error {
 	if err := checkSettings(set); err != nil {
 		return err
 	}
 	return m.changeCluster(ctx, version, func(c *state.Cluster) error {
 		c.Settings = set
-		return m.newTokens(c, rotate)
+		return m.authority.newTokens(c, rotate)
 	})
 }
 
-// MinCertExpiry is the shortest life that nodes' certificates may have.
+// MinCertExpiry is the shortest allowed validity of node certificates.
 const MinCertExpiry = identity.MinValidity
 
-// maxTaskHistory is far more than anybody looks back, and little enough that a
-// service which fails every few seconds does not fill the state.
+// maxTaskHistory is ample for debugging and keeps a service in a crash loop from
+// filling the state.
 const maxTaskHistory = 1000
 
 func checkSettings(set Settings) error {
@@ -190,34 +133,13 @@ func checkSettings(set Settings) error {
 	return nil
 }
 
-// RotateCA begins to replace the root of the certificate authority. It is over
-// when the last node has a certificate of the new one.
-func (m *Manager) RotateCA(ctx context.Context, opt RotateCA) error {
-	if len(opt.Cert) > 0 || len(opt.Key) > 0 {
-		return fmt.Errorf("a root made elsewhere cannot be used yet; leave it out to have one made: %w", runtime.ErrInvalid)
-	}
-	return m.changeCluster(ctx, 0, func(c *state.Cluster) error {
-		ca, err := m.openCA(c)
-		if err != nil {
-			return err
-		}
-		if ca, err = ca.Rotate(time.Now()); err != nil {
-			return err
-		}
-		if c.CA, err = m.sealCA(ca); err != nil {
-			return err
-		}
-		return m.newTokens(c, RotateTokens{Worker: true, Manager: true})
-	})
-}
-
 // changeCluster stores a change of the cluster's record.
 func (m *Manager) changeCluster(ctx context.Context, version uint64, change func(*state.Cluster) error) error {
 	if err := m.write.Lock(ctx); err != nil {
 		return err
 	}
 	defer m.write.Unlock()
-	old, err := m.open()
+	old, err := m.swarmRecord()
 	if err != nil {
 		return err
 	}
@@ -232,27 +154,4 @@ func (m *Manager) changeCluster(ctx context.Context, version uint64, change func
 	c.Updated = time.Now().UnixNano()
 	_, err = m.write.Propose(ctx, []state.Change{{Cluster: &c}})
 	return err
-}
-
-// finishRotation takes the old roots out when no node needs them any more.
-func (m *Manager) finishRotation(ctx context.Context) error {
-	return m.follow(ctx, "rotate certificates", func(snap *state.Snapshot) (bool, error) {
-		c := snap.Cluster()
-		if c == nil || c.CA == nil || len(c.CA.Cross) == 0 {
-			return false, nil
-		}
-		for _, n := range snap.Nodes() {
-			if n.Issuer != c.CA.Digest {
-				return false, nil
-			}
-		}
-		return false, m.changeCluster(ctx, c.Version, func(c *state.Cluster) error {
-			ca, err := m.openCA(c)
-			if err != nil {
-				return err
-			}
-			c.CA, err = m.sealCA(ca.Finish())
-			return err
-		})
-	})
 }
