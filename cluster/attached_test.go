@@ -9,7 +9,7 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// subnetted is the stack shop with its network in a subnet of the file's.
+// subnetted returns the stack shop with an explicit subnet.
 func subnetted(cidr string, services ...stack.Service) stack.Stack {
 	s := shop(services...)
 	n := s.Networks["default"]
@@ -18,8 +18,8 @@ func subnetted(cidr string, services ...stack.Service) stack.Stack {
 	return s
 }
 
-// A network in which somebody else is than the tasks of its stack is not made
-// again under his feet: his addresses would be given to others.
+// A network with endpoints from outside its stack is not replaced, because their
+// addresses would be allocated again.
 func TestANetworkWithGuestsIsNotMadeAgain(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -42,8 +42,8 @@ func TestANetworkWithGuestsIsNotMadeAgain(t *testing.T) {
 	})
 }
 
-// A network with a container of nobody's outlives its stack, and the next up
-// takes it over, or makes it anew once it is empty.
+// A network with a standalone container outlives its stack. The next deployment adopts
+// it, or replaces it once it is empty.
 func TestANetworkWithGuestsOutlivesItsStack(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -10,8 +10,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// A volume that was restored elsewhere is not the one of the nodes that had it
-// before, nor of nodes that came later; one that nobody restored is everybody's.
+// After a restore on another node, the copies of previous holders and of nodes that
+// joined later are stale. A volume that was never restored has no stale copies.
 func TestWhoseVolumeIsNotTheOne(t *testing.T) {
 	s := state.New()
 	err := s.Apply(1, state.Command{Changes: []state.Change{

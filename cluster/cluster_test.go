@@ -244,7 +244,7 @@ func TestScaleRemovesHighestAndOrphansGo(t *testing.T) {
 	}
 }
 
-// TestWishesThatCannotBeMet: they are refused before a task is made of them.
+// Impossible requests are refused before any task is created.
 func TestWishesThatCannotBeMet(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -276,8 +276,8 @@ func TestWishesThatCannotBeMet(t *testing.T) {
 	}
 }
 
-// TestAWishTakenBackWaitsForNothing: neither for an image that is still being
-// pulled, nor for containers that were never made.
+// Withdrawing a request waits neither for a running pull nor for containers that were
+// never created.
 func TestAWishTakenBackWaitsForNothing(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

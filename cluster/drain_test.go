@@ -9,7 +9,7 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// A container gets no new requests from before it is told to go.
+// A container leaves load balancing before it is stopped.
 func TestAContainerThatGoesIsWithdrawnFirst(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -54,7 +54,7 @@ func TestALentNetworkStays(t *testing.T) {
 	}
 }
 
-// What a container had kept goes with the next down of the stack.
+// A second down removes a network that a container kept alive.
 func TestALeftNetworkGoesWithTheNextDown(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -44,7 +44,7 @@ func machine() stack.Node {
 	}
 }
 
-// nonsense are machines that do not exist, by what is wrong with them.
+// nonsense returns invalid node facts, keyed by their defect.
 func nonsense() map[string]stack.Node {
 	with := func(change func(*stack.Node)) stack.Node {
 		n := machine()
@@ -140,7 +140,7 @@ func TestANodeKeepsItsAddress(t *testing.T) {
 	}
 }
 
-// What only managers decide is not a node's to say.
+// A node cannot set the fields that managers own.
 func TestFactsAreNoDecisions(t *testing.T) {
 	m := openManager(t)
 	said := machine()
@@ -186,7 +186,7 @@ func TestStrangersDoNotStandInTheWay(t *testing.T) {
 	}
 }
 
-// Whoever gives up does not wait for a command that the leader's disk holds up.
+// A canceled command does not wait for one that a slow disk holds up.
 func TestACommandThatIsGivenUpWaitsForNoOther(t *testing.T) {
 	m := openManager(t)
 	m.write.lockLocal() // the other one

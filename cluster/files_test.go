@@ -10,8 +10,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Secrets and configs are owned by the stack that made them, lent to those that
-// name them as external, and go when their stack has them no more.
+// A secret or config belongs to the stack that created it. Other stacks may use it as
+// an external one. It is removed when its stack drops it.
 func TestOwnersOfSecretsAndConfigs(t *testing.T) {
 	for _, kind := range []string{"secret", "config"} {
 		w := newWorld(t)

@@ -43,8 +43,8 @@ func TestFormatIsWhatAllWhoStoreTheStateKnow(t *testing.T) {
 	}
 }
 
-// What the managers have stored stays readable: an old machine may work, not
-// store, and one that was a manager before it went back is named.
+// A node with an old release may join as a worker but not as a manager. A downgraded
+// manager is reported.
 func TestAnOldProgramStoresNothingOfANewCluster(t *testing.T) {
 	m := openManager(t)
 	if f := m.store.Snapshot().Format(); f != state.Format {

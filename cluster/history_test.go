@@ -260,8 +260,8 @@ func TestNoRecreateKeepsTheContent(t *testing.T) {
 	w.gets("shop", "two c")
 }
 
-// With --no-recreate the containers that there are stay; those that are made,
-// now or later, are of the file as it is now. The next apply replaces the others only.
+// With --no-recreate, existing containers stay and new ones use the new definition.
+// The next deployment replaces only the old ones.
 func TestNoRecreateMakesNewContainersFromTheNewFile(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -8,8 +8,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Who waits for the state that an up led to must not wait for one that this
-// stack never reaches, because another stack changed last.
+// An unchanged deployment returns the index of its own stack. A watch would never
+// reach the index of another stack's later change.
 func TestIndexOfAnUpWithNothingToDo(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
 	w.up(shop(svc("web", "web:1", 1)))

@@ -7,8 +7,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Wishes from before there were limits are taken back one by one, as the error
-// says: that others are too large as well does not stand in the way.
+// Oversized services from an older release can be scaled down one at a time, as the
+// error advises.
 func TestALargeWishIsTakenBackBesideAnother(t *testing.T) {
 	m := openManager(t)
 	changes := []state.Change{{Stack: &state.Stack{Name: "shop", Spec: stack.Stack{Name: "shop"}}}}

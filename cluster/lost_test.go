@@ -12,8 +12,8 @@ import (
 	"github.com/dhow-project/dhow/stack/plan"
 )
 
-// After the state was lost, the containers that a stack had are replaced by
-// its next up; what is another's stays, and its name is told.
+// After the state was lost, a deployment replaces its stack's old containers. It keeps
+// a foreign container and reports the name conflict.
 func TestContainersOfALostStateMakeRoom(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

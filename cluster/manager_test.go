@@ -10,7 +10,7 @@ import (
 	"github.com/dhow-project/dhow/cluster/consensus"
 )
 
-// Of a command that was not stored a person reads the cause first.
+// The error for a command that was not stored starts with the cause.
 func TestAFullDiskIsSaidFirst(t *testing.T) {
 	err := fmt.Errorf("store command: %w: %w", consensus.ErrOutcomeUnknown, &fs.PathError{Op: "write", Path: "/data/cluster/raft/1.wal", Err: syscall.ENOSPC})
 	got := leadership(err)

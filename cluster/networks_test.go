@@ -135,7 +135,7 @@ func TestDirectoryOfANetwork(t *testing.T) {
 	refused(t, w.m.RemoveNetwork(t.Context(), "shop_default"), runtime.ErrConflict, "stack shop")
 }
 
-// A change concerns the topics of the networks in which it is to be seen.
+// A change touches only the topics of the networks that it affects.
 func TestTouchedTopics(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -218,7 +218,7 @@ func published(name string, ports ...stack.Port) stack.Service {
 	return s
 }
 
-// In an open cluster a port is one service's, and who has it is named.
+// In a swarm, a port belongs to one service, and a conflict names that service.
 func TestPortsAreTheClusters(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

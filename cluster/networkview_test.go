@@ -10,7 +10,7 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// A look at a network says who has how much of it, and what is missing.
+// The view of a network shows its usage and its problems.
 func TestNetworkViewSaysWhatIsMissing(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

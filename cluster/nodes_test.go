@@ -9,7 +9,7 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// A node's ID may begin as another's name reads.
+// One node's name may be a prefix of another's ID.
 func TestNodesAreFoundByWhatPersonsCallThem(t *testing.T) {
 	s := state.New()
 	var changes []state.Change

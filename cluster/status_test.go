@@ -14,9 +14,8 @@ import (
 	"github.com/dhow-project/dhow/stack/plan"
 )
 
-// What is told about a stack goes to whoever lists stacks or watches one, and
-// again at every change: the content of its secrets has no business there. The
-// comparison of the next apply knows it all the same.
+// The status of a stack goes to every watcher, so it omits the contents of secrets.
+// The next deployment still detects a changed content.
 func TestStatusHasNoContentOfSecrets(t *testing.T) {
 	const needle, motto = "needle-4711", "full sail"
 	w := newWorld(t)
@@ -50,7 +49,7 @@ func TestStatusHasNoContentOfSecrets(t *testing.T) {
 	}
 }
 
-// Whoever follows a stack is told what is new, and nothing when others changed.
+// A watcher sees changes to its own stack only.
 func TestStackSince(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
 	since := func(index uint64) (stack.Status, bool) {

@@ -17,8 +17,8 @@ type brokenVolumes struct{}
 
 func (brokenVolumes) VolumeNames() (map[string]bool, error) { return nil, errDisk }
 
-// A list of volumes that cannot be read is no list without volumes: it would
-// refuse external ones as missing.
+// An unreadable list of volumes is an error. Treating it as empty would report
+// external volumes as missing.
 func TestAnUnreadableListOfVolumesIsAnError(t *testing.T) {
 	m, err := cluster.Open(cluster.Config{DataDir: t.TempDir(), Subnets: picker{}, Volumes: brokenVolumes{}, Node: stack.Node{Hostname: "one", OS: "linux"}})
 	if err != nil {

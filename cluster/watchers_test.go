@@ -9,9 +9,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Whoever waits for the end of a task that is to go hears of the death of its
-// node, although that changes nothing about the task: `up` waited for as long
-// as the node was away, and `down` too.
+// A node's failure wakes watchers even if no task changes. Otherwise `up` and `down`
+// would wait for as long as the node is away.
 func TestTheDeathOfANodeIsNews(t *testing.T) {
 	m := openManager(t)
 	far := machine()

@@ -60,7 +60,7 @@ func TestNumbersOfNodesComeAgainLast(t *testing.T) {
 	}
 }
 
-// The last node that came may be the first to go: its successor is told apart.
+// The highest number is not reused right after its node was removed.
 func TestNumbersOfRemovedNodesAreNotGivenAgain(t *testing.T) {
 	s := state.New()
 	apply := func(index uint64, changes ...state.Change) {

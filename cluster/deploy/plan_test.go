@@ -8,8 +8,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// A stack of before there were limits, whose containers share the host's network
-// say, can be applied again; one more is too many.
+// A running stack above the limit, such as one on the host's network, can be deployed
+// again but cannot grow.
 func TestWhatRunsIsNotTooMuch(t *testing.T) {
 	const have = stack.NodeTasks + 200
 	changes := []state.Change{{Node: &stack.Node{ID: "a"}}}
