@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"strings"
 	"sync"
 
 	"golang.org/x/term"
@@ -41,20 +42,11 @@ func newApp() *app {
 // getenv looks a variable up in the app's environment.
 func (a *app) getenv(key string) string {
 	for i := len(a.env) - 1; i >= 0; i-- {
-		if k, v := splitEnv(a.env[i]); k == key {
+		if k, v, _ := strings.Cut(a.env[i], "="); k == key {
 			return v
 		}
 	}
 	return ""
-}
-
-func splitEnv(kv string) (key, value string) {
-	for i := range len(kv) {
-		if kv[i] == '=' {
-			return kv[:i], kv[i+1:]
-		}
-	}
-	return kv, ""
 }
 
 // address is the daemon's: --host, DHOW_HOST, or the default.

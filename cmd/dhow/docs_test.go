@@ -76,8 +76,6 @@ func parses(line string) error {
 	}
 	a, _, _ := testApp()
 	root := newRoot(a)
-	root.InitDefaultHelpCmd()
-	root.InitDefaultCompletionCmd()
 	cmd, rest, err := root.Traverse(args)
 	if err != nil {
 		return err
@@ -133,21 +131,69 @@ func TestCommandTable(t *testing.T) {
 	if !ok {
 		t.Fatal("docs/cli.md has lost the mark of its table")
 	}
-	var b strings.Builder
-	b.WriteString("\n| command | |\n|---|---|\n")
-	a, _, _ := testApp()
-	every(newRoot(a), func(c *cobra.Command) {
-		if c.Runnable() && (!c.HasSubCommands() || c.ValidArgsFunction != nil) {
-			fmt.Fprintf(&b, "| `%s` | %s |\n", strings.ReplaceAll(strings.TrimSuffix(c.UseLine(), " [flags]"), "|", `\|`), c.Short)
-		}
-	})
+	want := commandReference(t)
 	if *update {
-		if err := os.WriteFile(page, []byte(head+mark+b.String()), 0o644); err != nil {
+		if err := os.WriteFile(page, []byte(head+mark+want), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		return
 	}
-	if have != b.String() {
+	if have != want {
 		t.Error("docs/cli.md does not list the commands as they are: run go test ./cmd/dhow -run TestCommandTable -update")
 	}
+}
+
+// tasks orders the top-level commands in the reference.
+var tasks = []struct{ title, commands string }{
+	{"Deploy and update a stack", "up plan scale history rollback watch down"},
+	{"See what runs, and why not", "ls ps logs events top stats port wait"},
+	{"Start and stop services", "start stop restart pause unpause kill rm"},
+	{"Work in a container", "exec run cp"},
+	{"Build and move images", "build pull push publish images load save import commit tag rmi login logout"},
+	{"Keep and back up data", "volume"},
+	{"Manage networks", "network"},
+	{"Check the file, manage configs and secrets", "config secret"},
+	{"Run a cluster", "swarm node"},
+	{"Look after a machine", "daemon info system version"},
+	{"Get help", "help completion"},
+}
+
+// commandReference returns a table for each task. Every command needs a task and a scope.
+func commandReference(t *testing.T) string {
+	a, _, _ := testApp()
+	unlisted := map[string]*cobra.Command{}
+	for _, c := range newRoot(a).Commands() {
+		unlisted[c.Name()] = c
+	}
+	var b strings.Builder
+	for _, task := range tasks {
+		fmt.Fprintf(&b, "\n### %s\n\n| Command | What it does | Acts on | Output flags |\n|---|---|---|---|\n", task.title)
+		for name := range strings.FieldsSeq(task.commands) {
+			every(unlisted[name], func(c *cobra.Command) {
+				if isGroup(c) {
+					return
+				}
+				if scopeOf(c).name == "" && name != "help" && name != "completion" {
+					t.Errorf("%s has no entry in scopes", c.CommandPath())
+				}
+				usage := strings.ReplaceAll(strings.TrimSuffix(c.UseLine(), " [flags]"), "|", `\|`)
+				fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", usage, c.Short, scopeOf(c).name, outputFlags(c))
+			})
+			delete(unlisted, name)
+		}
+	}
+	for name := range unlisted {
+		t.Errorf("dhow %s has no entry in tasks", name)
+	}
+	return b.String()
+}
+
+func outputFlags(c *cobra.Command) string {
+	var flags []string
+	for _, name := range []string{"format", "quiet", "pretty"} {
+		if c.Flags().Lookup(name) != nil {
+			flags = append(flags, "`--"+name+"`")
+		}
+	}
+	return strings.Join(flags, " ")
 }

@@ -46,6 +46,12 @@ the stack is taken down.`,
 				rows = append(rows, revisionRow{Revision: r.Number, Current: r.Current, Time: time.Unix(0, r.Time).UTC(), Node: r.Node,
 					Back: r.Back, Result: r.Result, Message: r.Message, Changes: r.Changes})
 			}
+			if o.Quiet { // without the mark of the current revision, so that --to accepts each line
+				for _, r := range rows {
+					fmt.Fprintln(a.out, r.Revision)
+				}
+				return nil
+			}
 			return table.Print(a.out, a.fit(o), rows, []table.Column[revisionRow]{
 				{Head: "REVISION", Value: revisionWord},
 				{Head: "WHEN", Value: func(r revisionRow) string { return units.HumanDuration(time.Since(r.Time)) + " ago" }},

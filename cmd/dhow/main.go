@@ -24,7 +24,6 @@ func run(ctx context.Context, a *app, args []string) int {
 	cmd := newRoot(a)
 	cmd.SetArgs(args)
 	cmd.SetIn(a.in)
-	cmd.SetOut(a.out)
 	cmd.SetErr(a.err)
 	return a.exitCode(ctx, cmd.ExecuteContext(ctx))
 }

@@ -24,7 +24,7 @@ type networkRow struct {
 
 func networkLsCmd(a *app) *cobra.Command {
 	return nounLsCmd(a, nounList[network.Inspect, networkRow]{
-		noun: "network", filters: "driver, id, label, name", list: (*client.Client).Networks, row: rowOfNetwork,
+		noun: "network", filters: "driver, id, label, name", ofStack: "name=^shop_", list: (*client.Client).Networks, row: rowOfNetwork,
 		columns: []table.Column[networkRow]{
 			{Head: "NETWORK ID", Value: func(r networkRow) string { return r.ID }},
 			{Head: "NAME", Value: func(r networkRow) string { return r.Name }, Min: 20},

@@ -31,7 +31,6 @@ type networkDetails struct {
 }
 
 func networkInspectCmd(a *app) *cobra.Command {
-	var pretty bool
 	c := inspectCmd(a, "network", a.completeNetworks(), func(cmd *cobra.Command, c *client.Client, name string) (any, error) {
 		n, err := c.Network(cmd.Context(), name)
 		if err != nil {
@@ -49,30 +48,14 @@ func networkInspectCmd(a *app) *cobra.Command {
 		return d, nil
 	})
 	c.Example = "  dhow network inspect shop_front --pretty\n  dhow network inspect --format '{{.VNI}}' shop_front"
-	plain := c.RunE
-	c.RunE = func(cmd *cobra.Command, args []string) error {
-		if !pretty {
-			return plain(cmd, args)
-		}
-		c, err := a.daemonClient(cmd.Context())
+	a.prettyFlag(c, func(ctx context.Context, c *client.Client, name, separator string) error {
+		v, err := anyNetwork(ctx, c, name)
 		if err != nil {
 			return err
 		}
-		for i, name := range args {
-			v, err := anyNetwork(cmd.Context(), c, name)
-			if err != nil {
-				return err
-			}
-			if i > 0 {
-				fmt.Fprintln(a.out)
-			}
-			if err := a.printNetwork(v); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	c.Flags().BoolVar(&pretty, "pretty", false, "for people instead of JSON")
+		fmt.Fprint(a.out, separator)
+		return a.printNetwork(v)
+	})
 	return c
 }
 

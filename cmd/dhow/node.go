@@ -127,7 +127,6 @@ func (a *app) nodeRef(ctx context.Context, c *client.Client, ref string) (string
 }
 
 func nodeInspectCmd(a *app) *cobra.Command {
-	var pretty bool
 	var how client.Reading
 	get := func(cmd *cobra.Command, c *client.Client, name string) (any, error) {
 		ref, err := a.nodeRef(cmd.Context(), c, name)
@@ -138,32 +137,19 @@ func nodeInspectCmd(a *app) *cobra.Command {
 	}
 	c := inspectCmd(a, "node", a.completeNodes(), get)
 	c.Example = "  dhow node inspect self --pretty\n  dhow node inspect n2 --format json"
-	plain := c.RunE
-	c.RunE = func(cmd *cobra.Command, args []string) error {
-		if !pretty {
-			return plain(cmd, args)
-		}
-		c, err := a.daemonClient(cmd.Context())
+	a.prettyFlag(c, func(ctx context.Context, c *client.Client, name, separator string) error {
+		ref, err := a.nodeRef(ctx, c, name)
 		if err != nil {
 			return err
 		}
-		for i, name := range args {
-			ref, err := a.nodeRef(cmd.Context(), c, name)
-			if err != nil {
-				return err
-			}
-			n, err := c.Node(cmd.Context(), ref, how)
-			if err != nil {
-				return err
-			}
-			if i > 0 {
-				fmt.Fprintln(a.out)
-			}
-			a.printNode(n)
+		n, err := c.Node(ctx, ref, how)
+		if err != nil {
+			return err
 		}
+		fmt.Fprint(a.out, separator)
+		a.printNode(n)
 		return nil
-	}
-	c.Flags().BoolVar(&pretty, "pretty", false, "for people instead of JSON")
+	})
 	staleFlag(c, &how)
 	return c
 }
@@ -423,13 +409,13 @@ func nodeRmCmd(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use: "rm NODE...", Short: "Remove nodes that have left or are lost", Args: cobra.MinimumNArgs(1), Aliases: []string{"remove"},
 		Long: `Remove nodes that have left or are lost. Their certificates are refused from then on. A node that is
-up is removed with --force only; one that is a manager has to be demoted first.`,
+up or is a manager needs --force, which removes it at once. The leader cannot be removed.`,
 		Example: "  dhow node rm n3\n  dhow node rm --force n3", ValidArgsFunction: a.completeNodes(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.removeEach(cmd, args, func(c *client.Client, name string) error { return c.RemoveNode(cmd.Context(), name, force) })
 		},
 	}
-	c.Flags().BoolVarP(&force, "force", "f", false, "also when it is up")
+	c.Flags().BoolVarP(&force, "force", "f", false, "also when it is up or is a manager")
 	return c
 }
 

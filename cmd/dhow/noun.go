@@ -20,6 +20,7 @@ import (
 type nounList[Item, Row any] struct {
 	noun    string // "volume"
 	filters string // keys that --filter takes
+	ofStack string // a filter that selects the items of the stack shop, for the example
 	list    func(*client.Client, context.Context, client.Filters) ([]Item, error)
 	row     func(Item) Row
 	columns []table.Column[Row]
@@ -32,7 +33,7 @@ func nounLsCmd[Item, Row any](a *app, n nounList[Item, Row]) *cobra.Command {
 	var filter []string
 	c := &cobra.Command{
 		Use: "ls", Short: "List " + n.noun + "s", Args: cobra.NoArgs,
-		Example: "  dhow " + n.noun + " ls\n  dhow " + n.noun + " ls --filter label=com.docker.compose.project=shop",
+		Example: "  dhow " + n.noun + " ls\n  dhow " + n.noun + " ls --filter " + n.ofStack,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			f, err := parseFilters(filter)
 			if err != nil {
@@ -119,6 +120,30 @@ func inspectCmd(a *app, what string, complete completion, get func(cmd *cobra.Co
 	}
 	c.Flags().StringVar(&format, "format", "", "json (one object a line), or a Go template")
 	return c
+}
+
+// prettyFlag adds --pretty to an inspect command. show prints one argument after
+// the separator, or nothing if it fails.
+func (a *app) prettyFlag(cmd *cobra.Command, show func(ctx context.Context, c *client.Client, name, separator string) error) {
+	pretty := cmd.Flags().Bool("pretty", false, "for people instead of JSON")
+	asJSON := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if !*pretty {
+			return asJSON(cmd, args)
+		}
+		c, err := a.daemonClient(cmd.Context())
+		if err != nil {
+			return err
+		}
+		separator := ""
+		for _, name := range args {
+			if err := show(cmd.Context(), c, name, separator); err != nil {
+				return err
+			}
+			separator = "\n"
+		}
+		return nil
+	}
 }
 
 // decoded makes values whose fields a template can name of answers that are kept as they came.

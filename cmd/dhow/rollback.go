@@ -32,7 +32,6 @@ Images, secrets and configs are those of then, also where a tag or a file has ch
 	}
 	fl := c.Flags()
 	fl.Uint64Var(&f.to, "to", 0, "`NUMBER` of the revision, as in dhow history (default: the last one that ran before this)")
-	fl.Lookup("to").DefValue = ""
 	fl.BoolVar(&f.wait, "wait", false, "return when every service is healthy, or has completed")
 	fl.Var(&f.waitTimeout, "wait-timeout", "give up waiting after this many `seconds` (default: never)")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "print what would change")

@@ -23,7 +23,7 @@ func newRoot(a *app) *cobra.Command {
 
 The file is compose.yaml in this directory or one above, or what -f and COMPOSE_FILE name.`,
 		Example: `  dhow up --wait            start the stack and wait until it serves
-  dhow ps                   what runs
+  dhow ps                   what runs, and why a service does not start
   dhow logs -f web          follow a service's output
   dhow plan                 what an up would change, and why
   dhow down                 stop and remove it; volumes stay`,
@@ -49,7 +49,7 @@ The file is compose.yaml in this directory or one above, or what -f and COMPOSE_
 	root.AddGroup(
 		&cobra.Group{ID: groupStack, Title: "Stacks:"},
 		&cobra.Group{ID: groupInside, Title: "Inside a stack:"},
-		&cobra.Group{ID: groupNode, Title: "This machine:"},
+		&cobra.Group{ID: groupNode, Title: "Images, volumes, networks and the daemon:"},
 		&cobra.Group{ID: groupCluster, Title: "The cluster:"},
 	)
 	add := func(group string, cmds ...*cobra.Command) {
@@ -67,6 +67,7 @@ The file is compose.yaml in this directory or one above, or what -f and COMPOSE_
 		a.acceptGlobalFlags(c)
 	}
 	checkArgs(root)
+	a.addBuiltins(root)
 	return root
 }
 

@@ -104,3 +104,12 @@ func TestExitCodes(t *testing.T) {
 		}
 	}
 }
+
+func TestHelpShowsNoEmptyDefault(t *testing.T) {
+	a, _, _ := testApp()
+	every(newRoot(a), func(c *cobra.Command) {
+		if usage := c.Flags().FlagUsages(); strings.Contains(usage, "(default )") {
+			t.Errorf("%s --help:\n%s", c.CommandPath(), usage)
+		}
+	})
+}

@@ -116,7 +116,7 @@ here go on.
 
 With --force-new-cluster a manager that has lost most of the others goes on alone, with the state
 that it has: the way out when a majority of the managers is gone for good. The other nodes join it
-again by themselves, other managers have to leave and join.
+again by themselves. Former managers come back as workers; dhow node promote restores their role.
 
 Networks get their addresses from --default-addr-pool, else from the ranges that dhow daemon
 --address-pool has. A pool of IPv6 is cut into networks of a /64.`,
@@ -339,7 +339,7 @@ func swarmCACmd(a *app) *cobra.Command {
 		Long: `Print the certificate of the cluster's authority, which every node trusts. With --rotate a new
 one takes its place: nodes get certificates of it while both are trusted, then the old one is not
 any more. Join tokens are new then, too.`,
-		Example: "  dhow swarm ca\n  dhow swarm ca --rotate\n  dhow swarm ca --rotate --ca-cert root.pem --ca-key root.key",
+		Example: "  dhow swarm ca\n  dhow swarm ca --rotate",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !rotate && (cert != "" || key != "" || detach || cmd.Flags().Changed("cert-expiry")) {
 				return usagef("--ca-cert, --ca-key, --cert-expiry and --detach go with --rotate")
@@ -368,8 +368,8 @@ any more. Join tokens are new then, too.`,
 	fl.BoolVar(&rotate, "rotate", false, "replace it; returns when every node has a certificate of the new one")
 	fl.BoolVarP(&detach, "detach", "d", false, "return when the rotation has begun")
 	fl.BoolVarP(&quiet, "quiet", "q", false, "no progress")
-	fl.StringVar(&cert, "ca-cert", "", "`FILE` of the new root certificate, PEM (default: one is made)")
-	fl.StringVar(&key, "ca-key", "", "`FILE` of its key, PEM")
+	fl.StringVar(&cert, "ca-cert", "", "`FILE` of the new root certificate, PEM (not supported yet: refused)")
+	fl.StringVar(&key, "ca-key", "", "`FILE` of its key, PEM (not supported yet: refused)")
 	fl.DurationVar(&expiry, "cert-expiry", 0, "validity of node certificates")
 	return c
 }
@@ -427,6 +427,11 @@ func swarmInspectCmd(a *app) *cobra.Command {
 	var format string
 	c := &cobra.Command{
 		Use: "inspect", Short: "Print the settings of the cluster", Args: cobra.NoArgs,
+		Long: `Print the settings of the cluster.
+
+DefaultAddrPool is empty, and SubnetSize is 0, unless dhow swarm init was given --default-addr-pool.
+Networks then take their addresses from dhow daemon --address-pool or from the built-in ranges.
+dhow network ls shows the subnets in use.`,
 		Example: "  dhow swarm inspect\n  dhow swarm inspect --format '{{.ID}}'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.daemonClient(cmd.Context())

@@ -31,12 +31,14 @@ func upCmd(a *app) *cobra.Command {
 		Use:   "up [SERVICE...]",
 		Short: "Create and start the stack, or change what differs",
 		Long: `Create and start the stack, or change what differs from the file. What has not changed is not
-touched.
+touched. With SERVICE, up applies only that service and the services it depends on. Add --no-deps to
+leave those alone too.
 
 Without --detach the output of the services follows until Ctrl-C, which stops them (containers and
 data stay). A second Ctrl-C kills them.`,
 		Example: `  dhow up                     start, follow the output, stop with Ctrl-C
   dhow up --wait              start, return when everything is healthy
+  dhow up -d --no-deps app    update the service app and nothing else
   dhow up -d --scale app=3    three containers of the service app
   dhow up --dry-run           what would change, and why
   dhow up --exit-code-from tests --abort-on-container-exit`,

@@ -12,15 +12,44 @@ import (
 // helpWidth is where help texts wrap when the terminal is wider.
 const helpWidth = 100
 
-// helpTexts makes help fit the terminal, and say where the global flags are told.
+// helpTexts wraps help to the terminal, and adds the command's scope and a pointer to the global flags.
 func (a *app) helpTexts(root *cobra.Command) {
 	cobra.AddTemplateFunc("wrapped", func(f *pflag.FlagSet) string {
 		return f.FlagUsagesWrapped(min(width(a.out), helpWidth))
 	})
+	cobra.AddTemplateFunc("scope", func(c *cobra.Command) string { return scopeOf(c).sentence })
 	text := strings.ReplaceAll(root.UsageTemplate(), ".LocalFlags.FlagUsages", "wrapped .LocalFlags")
-	root.SetUsageTemplate(text + `{{if .HasParent}}
+	root.SetUsageTemplate("{{with scope .}}{{.}}\n\n{{end}}" + text + `{{if .HasParent}}
 Global flags (-f, -p, --host, --env-file, --profile, ...): dhow --help
 {{end}}`)
+}
+
+// completionExamples installs the completion script, by shell.
+var completionExamples = map[string]string{
+	"bash":       "  dhow completion bash | sudo tee /etc/bash_completion.d/dhow",
+	"zsh":        `  dhow completion zsh > "${fpath[1]}/_dhow"`,
+	"fish":       "  dhow completion fish > ~/.config/fish/completions/dhow.fish",
+	"powershell": "  dhow completion powershell | Out-String | Invoke-Expression",
+}
+
+// addBuiltins adds cobra's help and completion commands, with examples.
+func (a *app) addBuiltins(root *cobra.Command) {
+	root.SetOut(a.out) // the completion commands capture their output when they are created
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd()
+	for _, c := range root.Commands() {
+		switch c.Name() {
+		case "help":
+			c.Short, c.Long, c.Example = "Explain a command", "", "  dhow help up\n  dhow help volume backup"
+		case "completion":
+			c.Short = "Print the completion script for a shell"
+			c.Long = c.Short + ". It completes commands, flags and their values, and the\nnames of services, stacks, profiles, volumes, networks and nodes."
+			c.Example = completionExamples["bash"] + "\n" + completionExamples["zsh"] + "\n" + completionExamples["fish"]
+			for _, shell := range c.Commands() {
+				shell.Short, shell.Example = "Print the completion script for "+shell.Name(), completionExamples[shell.Name()]
+			}
+		}
+	}
 }
 
 // onlyCommands refuses words that are no command, and says which one may be meant.

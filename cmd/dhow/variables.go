@@ -24,7 +24,7 @@ func (a *app) variables(files, flags []string) ([]string, error) {
 			return nil, usagef("--env %s: use KEY=VALUE or KEY", e)
 		}
 		for _, kv := range a.env {
-			if k, _ := splitEnv(kv); !given && k == key {
+			if k, _, _ := strings.Cut(kv, "="); !given && k == key {
 				e = kv
 				break
 			}

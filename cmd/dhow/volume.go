@@ -82,7 +82,7 @@ func volumesFrom(ctx context.Context, c *client.Client, p api.Peer, f client.Fil
 
 func volumeLsCmd(a *app) *cobra.Command {
 	return nounLsCmd(a, nounList[nodeVolume, volumeRow]{
-		noun: "volume", filters: "dangling, driver, label, name", list: a.volumesOfAll,
+		noun: "volume", filters: "dangling, driver, label, name", ofStack: "label=" + follow.LabelStack + "=shop", list: a.volumesOfAll,
 		row: func(v nodeVolume) volumeRow {
 			return volumeRow{Driver: v.Driver, Labels: labelList(v.Labels), Mountpoint: v.Mountpoint, Name: v.Name, Scope: v.Scope, Node: v.node, Note: noteOf(v.Volume)}
 		},
@@ -156,12 +156,12 @@ func volumeRmCmd(a *app) *cobra.Command {
 	var node string
 	c := &cobra.Command{
 		Use: "rm VOLUME...", Short: "Remove volumes that nothing uses, with their data", Args: cobra.MinimumNArgs(1),
-		Aliases: []string{"remove"}, Example: "  dhow volume rm shop_cache", ValidArgsFunction: a.completeVolumes(-1),
+		Aliases: []string{"remove"}, Example: "  dhow volume rm shop_cache\n  dhow volume rm --node n2 shop_cache     when several nodes have one", ValidArgsFunction: a.completeVolumes(-1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.removeEach(cmd, args, func(c *client.Client, name string) error { return c.At(node).RemoveVolume(cmd.Context(), name, force) })
 		},
 	}
-	c.Flags().BoolVarP(&force, "force", "f", false, "a volume that is not there is no error")
+	c.Flags().BoolVarP(&force, "force", "f", false, "ignore a missing volume, and forget one whose node is lost")
 	nodeFlag(a, c, &node, whichNode)
 	return c
 }
