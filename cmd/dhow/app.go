@@ -31,7 +31,7 @@ type app struct {
 	dialed  sync.Once
 	cluster *follow.Cluster // nil until the first call of client; shared, so that a missing node is reported once
 
-	warned  []string                // of the files, when they were loaded last
+	warned  []string                // warnings from the last load of the files
 	fetched map[string][]stack.File // published stacks, by name
 }
 
@@ -49,7 +49,7 @@ func (a *app) getenv(key string) string {
 	return ""
 }
 
-// address is the daemon's: --host, DHOW_HOST, or the default.
+// address returns the daemon's address: --host, DHOW_HOST, or the default.
 func (a *app) address() string {
 	if a.host != "" {
 		return a.host
@@ -60,7 +60,7 @@ func (a *app) address() string {
 	return client.DefaultHost
 }
 
-// client connects to the daemon; nothing is sent yet.
+// client returns a client of the daemon without connecting to it.
 func (a *app) client() (*client.Client, error) {
 	c, err := client.Dial(a.address())
 	if err == nil {
@@ -69,7 +69,7 @@ func (a *app) client() (*client.Client, error) {
 	return c, err
 }
 
-// daemonClient is client, and an error with a hint when no daemon answers.
+// daemonClient returns a client, and an error if no daemon answers.
 func (a *app) daemonClient(ctx context.Context) (*client.Client, error) {
 	c, err := a.client()
 	if err != nil {

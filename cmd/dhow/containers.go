@@ -34,7 +34,7 @@ type choice struct {
 	node  string // "": on any
 }
 
-// register adds the flags of a choice; first says which is taken without them.
+// register adds --index and --node. first describes the default container.
 func (w *choice) register(a *app, c *cobra.Command, first string) {
 	c.Flags().IntVar(&w.index, "index", 0, "number of the container (default: "+first+")")
 	c.Flags().StringVar(&w.node, "node", "", "the container on this `NODE`, of a service that runs on several")
@@ -53,8 +53,8 @@ func (w choice) String() (s string) {
 	return s + suffix(" on node ", w.node)
 }
 
-// oneContainer is the container of a service that a command is for: the chosen
-// one, or the first that runs.
+// oneContainer returns the chosen container of a service, or its first
+// running one. With all it also considers stopped containers.
 func (a *app) oneContainer(ctx context.Context, service string, which choice, all bool) (*client.Client, follow.Container, error) {
 	c, name, services, err := a.target(ctx, []string{service})
 	if err != nil {
@@ -76,7 +76,7 @@ func (a *app) oneContainer(ctx context.Context, service string, which choice, al
 	return nil, follow.Container{}, hinted{err, "dhow ps --all " + service}
 }
 
-// outOfReach is the error when the container that is looked for is on a node that does not answer.
+// outOfReach returns an error if the chosen container is on a node that does not answer.
 func (a *app) outOfReach(ctx context.Context, c *client.Client, name, service string, which choice) error {
 	st, err := c.Stack(ctx, name)
 	if err != nil {

@@ -59,7 +59,7 @@ func (a *app) control(ctx context.Context, v verb, f verbFlags, args []string) e
 	return a.await(ctx, c, waitFor(v.goal, name, services))
 }
 
-// target is the daemon, the stack and the services (all when none is named) that a command is about.
+// target returns the client, the stack and the services of a command. No arguments mean all services.
 func (a *app) target(ctx context.Context, args []string) (c *client.Client, name string, services []string, err error) {
 	if name, err = a.stackName(ctx); err != nil {
 		return nil, "", nil, err
@@ -71,7 +71,7 @@ func (a *app) target(ctx context.Context, args []string) (c *client.Client, name
 	return c, name, services, err
 }
 
-// targets is the daemon and the containers of those services; all are with those that do not run.
+// targets returns the client and the containers of those services. all includes stopped containers.
 func (a *app) targets(ctx context.Context, args []string, all bool) (*client.Client, []follow.Container, error) {
 	c, name, services, err := a.target(ctx, args)
 	if err != nil {
@@ -125,7 +125,7 @@ func rmCmd(a *app) *cobra.Command {
 	return c
 }
 
-// removeStopped removes the containers of services that do not run. That one of those named runs is an error.
+// removeStopped removes the containers of stopped services. It fails if a named service still runs.
 func (a *app) removeStopped(ctx context.Context, c *client.Client, name string, services []string, named, volumes bool) error {
 	running, err := a.containers(ctx, name, services, false)
 	if err != nil {
@@ -161,7 +161,7 @@ func killCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var g errgroup.Group // side by side: no node waits for another that has gone meanwhile
+			var g errgroup.Group // in parallel, so that a lost node does not delay the others
 			g.SetLimit(64)
 			for _, ct := range list {
 				g.Go(func() error {

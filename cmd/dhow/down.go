@@ -102,7 +102,7 @@ func (a *app) down(ctx context.Context, f downFlags, services []string) error {
 		return err
 	}
 	if len(services) == 0 {
-		if err := a.tellLeftNetworks(ctx, c, st); err != nil {
+		if err := a.reportKeptNetworks(ctx, c, st); err != nil {
 			return err
 		}
 	}
@@ -114,7 +114,7 @@ func (a *app) down(ctx context.Context, f downFlags, services []string) error {
 	return a.removeImages(ctx, c, f, st, services)
 }
 
-// removeOneOffs removes what `dhow run` left: it uses the stack's networks and volumes.
+// removeOneOffs removes the containers of `dhow run`, which hold the stack's networks and volumes.
 func (a *app) removeOneOffs(ctx context.Context, c *client.Client, name string, f downFlags) error {
 	found, err := a.cluster.Containers(ctx, follow.Selector{Stack: name, Stopped: true, OneOffs: follow.OnlyOneOffs})
 	if err != nil {
@@ -137,8 +137,8 @@ func (a *app) removeOneOffs(ctx context.Context, c *client.Client, name string, 
 	return g.Wait()
 }
 
-// tellLeftNetworks names the networks that stay, as others use them.
-func (a *app) tellLeftNetworks(ctx context.Context, c *client.Client, st api.StackStatus) error {
+// reportKeptNetworks names the networks that stay because others use them.
+func (a *app) reportKeptNetworks(ctx context.Context, c *client.Client, st api.StackStatus) error {
 	for _, key := range slices.Sorted(maps.Keys(st.Stack.Networks)) {
 		v, err := c.NetworkView(ctx, st.Stack.Networks[key].Name)
 		if client.IsNotFound(err) {
@@ -147,7 +147,7 @@ func (a *app) tellLeftNetworks(ctx context.Context, c *client.Client, st api.Sta
 		if err != nil {
 			return err
 		}
-		if owner := v.Network.Stack; owner != st.Stack.Name { // of somebody who is there, or left by a stack that is gone
+		if owner := v.Network.Stack; owner != st.Stack.Name { // mention another stack's network only if that stack is gone
 			if owner == "" {
 				continue
 			}
@@ -162,7 +162,7 @@ func (a *app) tellLeftNetworks(ctx context.Context, c *client.Client, st api.Sta
 	return nil
 }
 
-// networkUsers says who uses a network beside a stack, "" for nobody, and how it goes.
+// networkUsers describes the other users of a network, if any, and what will remove it.
 func (a *app) networkUsers(v stack.NetworkView, besides string) (who, goes string) {
 	switch n := len(v.Borrowers); n {
 	case 0:
@@ -183,7 +183,7 @@ func (a *app) networkUsers(v stack.NetworkView, besides string) (who, goes strin
 	return "in use by container " + strings.Join(in, ", "), "when they have gone, dhow network rm " + v.Network.Name + " removes it"
 }
 
-// removeLeftNetworks serves a down that comes after the one that had to leave them.
+// removeLeftNetworks removes the networks that an earlier down had to keep.
 func (a *app) removeLeftNetworks(ctx context.Context, c *client.Client, name string) error {
 	err := c.RemoveStack(ctx, name, client.RemoveOptions{})
 	switch {
@@ -198,7 +198,7 @@ func (a *app) removeLeftNetworks(ctx context.Context, c *client.Client, name str
 	return err
 }
 
-// removeVolumes removes the volumes that a stack declares, but external ones.
+// removeVolumes removes the volumes that a stack declares, except external ones.
 func (a *app) removeVolumes(ctx context.Context, c *client.Client, st api.StackStatus) error {
 	var errs []error
 	for _, key := range slices.Sorted(maps.Keys(st.Stack.Volumes)) {
@@ -218,7 +218,7 @@ func (a *app) removeVolumes(ctx context.Context, c *client.Client, st api.StackS
 	return errors.Join(errs...)
 }
 
-// removeLeftVolumes serves a `down -v` that comes after a `down`: the file still says which volumes there were.
+// removeLeftVolumes handles `down -v` after `down`. Only the file still lists the volumes then.
 func (a *app) removeLeftVolumes(ctx context.Context, c *client.Client, f downFlags, name string, services []string) error {
 	if !f.volumes || len(services) > 0 {
 		return nil

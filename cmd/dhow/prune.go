@@ -11,21 +11,21 @@ import (
 	"github.com/dhow-project/dhow/api/follow"
 )
 
-// pruneWhat is what `dhow system prune` takes beside containers and networks.
+// pruneWhat selects what `dhow system prune` removes besides containers and networks.
 type pruneWhat struct {
 	images  bool   // also those with a name
 	volumes bool   // anonymous ones
 	node    string // only there; "": on all nodes
 }
 
-// pruned is what went, and what did not.
+// pruned collects the results and errors of prune requests.
 type pruned struct {
 	names []string
 	space uint64
 	errs  []error
 }
 
-// add takes what one request did; kind is what its names are of.
+// add records the result of one request. kind is the type of the named objects.
 func (p *pruned) add(kind string, names []string, space uint64, err error) {
 	for _, name := range names {
 		p.names = append(p.names, strings.TrimSpace(kind+" "+name))
@@ -43,7 +43,7 @@ func (a *app) prune(ctx context.Context, c *client.Client, what pruneWhat) error
 		}
 	}
 	var all pruned
-	for _, n := range nodes { // before networks: what has ended is no user of one
+	for _, n := range nodes { // containers go first, so that they no longer hold networks
 		on := c
 		if !n.Self {
 			on = c.At(n.ID)
@@ -61,7 +61,7 @@ func (a *app) prune(ctx context.Context, c *client.Client, what pruneWhat) error
 	return errors.Join(a.printPrune("", all.names, all.space), errors.Join(all.errs...))
 }
 
-// pruneNode removes what one node has for itself.
+// pruneNode prunes the objects that are local to one node.
 func pruneNode(ctx context.Context, c *client.Client, what pruneWhat) (out pruned) {
 	ct, err := c.PruneContainers(ctx, client.Filters{"label!": {follow.LabelStack}})
 	out.add("container", ct.ContainersDeleted, ct.SpaceReclaimed, err)
@@ -83,7 +83,7 @@ func pruneNode(ctx context.Context, c *client.Client, what pruneWhat) (out prune
 	return out
 }
 
-// cacheSteps counts what has gone from the build cache: its IDs say nothing to anybody.
+// cacheSteps counts the removed entries of the build cache, whose IDs mean nothing to a user.
 func cacheSteps(n int) []string {
 	switch n {
 	case 0:

@@ -46,7 +46,7 @@ type psRow struct {
 	Message    string // what the task waits for, or why it failed
 	Node       string // hostname; "" for one node alone
 
-	idle  bool // it does not run, and nothing is amiss that a person has to know of
+	idle  bool // it does not run, and needs no attention
 	stays bool // it has ended, and its service does not ask for another start
 }
 
@@ -103,7 +103,7 @@ code stays 0.`,
 				return err
 			}
 			if o.Format == "" || o.Format == "table" {
-				a.tellHidden(hidden)
+				a.reportHidden(hidden)
 			}
 			return nil
 		},
@@ -148,7 +148,7 @@ func (a *app) printServices(rows []psRow) error {
 	return nil
 }
 
-// withoutIdle splits rows into those that are listed unasked, and the others.
+// withoutIdle splits rows into those listed by default and those that need --all.
 func withoutIdle(rows []psRow) (listed, hidden []psRow) {
 	for _, r := range rows {
 		if r.idle {
@@ -160,9 +160,9 @@ func withoutIdle(rows []psRow) (listed, hidden []psRow) {
 	return listed, hidden
 }
 
-// tellHidden says how many containers a list lacks, so that an empty one is not
+// reportHidden says how many containers a list lacks, so that an empty one is not
 // taken for a stack that is gone.
-func (a *app) tellHidden(hidden []psRow) {
+func (a *app) reportHidden(hidden []psRow) {
 	if len(hidden) == 0 {
 		return
 	}
@@ -215,13 +215,13 @@ func (a *app) psRows(ctx context.Context, args []string, all bool) ([]psRow, err
 			row.idle = true
 			row.ended(tasks[ct.ID], st.Stack.Services[row.Service].Container.Restart)
 		} else if t := tasks[ct.ID]; t != nil && ct.State == container.StatePaused {
-			row.Message = t.Status.Message // of what was asked of it and has to wait, as for a backup
+			row.Message = t.Status.Message // why a request has to wait, for example for a backup
 		}
 		rows = append(rows, row)
 	}
 	for id, n := range st.Nodes {
 		if _, silent := a.cluster.Unlisted(id); silent {
-			n.Down = true // or not known to be down yet
+			n.Down = true // the managers may not have noticed yet
 			st.Nodes[id] = n
 		}
 	}
@@ -239,7 +239,7 @@ func (a *app) psRows(ctx context.Context, args []string, all bool) ([]psRow, err
 	return rows, nil
 }
 
-// ended says of a container that does not run what its task knows of it.
+// ended adds the task's reason to the row of a container that does not run.
 func (r *psRow) ended(t *stack.Task, policy stack.RestartPolicy) {
 	if t == nil || t.Desired != stack.DesiredRun {
 		return
@@ -258,8 +258,8 @@ func (r *psRow) ended(t *stack.Task, policy stack.RestartPolicy) {
 	r.stays = policy.Condition == "" || policy.Condition == "no"
 }
 
-// cause is why a container could not be started, without what the list says
-// anyhow: a line of it is short.
+// cause shortens the error of a failed start to fit a row. It drops the prefixes
+// that only repeat the row.
 func cause(message, name string) string {
 	for _, on := range []string{
 		"start container " + name + ": ", "network of " + name + ": ",
@@ -329,7 +329,7 @@ func host(addr string) string {
 	return addr
 }
 
-// shows says whether a task without a container that we know of is listed: it
+// shows reports whether a task without a listed container gets a row: it
 // waits for something, or its node did not answer.
 func shows(st api.StackStatus, t stack.Task) bool {
 	if st.Nodes[t.Node].Down {
@@ -338,8 +338,8 @@ func shows(st api.StackStatus, t stack.Task) bool {
 	return t.Status.State < stack.TaskRunning || neverMade(t)
 }
 
-// neverMade says that a task has failed before it had a container, as when what
-// it depends on has failed. It may yet come up: nothing else in the list stands for it.
+// neverMade reports whether a task failed before it had a container, for example
+// with a dependency. It may still start, and no other row represents it.
 func neverMade(t stack.Task) bool {
 	return t.Status.State == stack.TaskFailed && t.Status.ContainerID == "" && t.Desired == stack.DesiredRun
 }

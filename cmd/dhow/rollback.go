@@ -75,16 +75,16 @@ func (a *app) rollback(ctx context.Context, f rollbackFlags, args []string) erro
 	return a.await(ctx, c, w)
 }
 
-// before is the last revision that ran before what the stack is now, which may
-// itself be an older one that was brought back. Passed are those after it that
-// never came up. When nothing older ran it is what a rollback has left, if that
-// did. revs begin with the newest.
+// before returns the last completed revision older than the current one, which may
+// itself restore an older revision. passed are the skipped ones that never came up.
+// If nothing older completed, it returns a completed revision that a rollback
+// abandoned. revs begin with the newest.
 func before(revs []api.Revision) (number uint64, passed []api.Revision, err error) {
 	if len(revs) == 0 {
 		return 0, nil, errors.New("its history has no revision to go back to")
 	}
 	now := origin(revs, revs[0].Number)
-	var newest uint64 // beside the last
+	var newest uint64 // not counting the current one
 	for _, r := range revs[1:] {
 		newest = max(newest, r.Number)
 		switch {
@@ -107,7 +107,7 @@ func before(revs []api.Revision) (number uint64, passed []api.Revision, err erro
 	return 0, passed, err
 }
 
-// origin is the revision that a number stands for, after all that were brought back.
+// origin follows a chain of rollbacks to the revision that was first applied.
 func origin(revs []api.Revision, number uint64) uint64 {
 	for _, r := range revs { // the newest first: each refers to an older one
 		if r.Number == number && r.Back != 0 {

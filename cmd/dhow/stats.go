@@ -71,7 +71,7 @@ func (a *app) statsColumns() []table.Column[statsRow] {
 	return slices.Insert(slices.Clone(statsColumns), 1, table.Column[statsRow]{Head: "NODE", Value: func(r statsRow) string { return r.Node }})
 }
 
-// statsRows reads all containers side by side: each takes the second between two readings.
+// statsRows reads all containers in parallel, because each needs two samples a second apart.
 func (a *app) statsRows(ctx context.Context, args []string) ([]statsRow, error) {
 	c, list, err := a.targets(ctx, args, false)
 	if err != nil {

@@ -53,8 +53,8 @@ func topCmd(a *app) *cobra.Command {
 	return c
 }
 
-// tops are the processes of containers, asked for side by side; nil of one that
-// has ended meanwhile, or whose node has gone.
+// tops lists the processes of containers in parallel. An entry is nil if its
+// container has exited or its node is lost.
 func (a *app) tops(ctx context.Context, c *client.Client, list []follow.Container) ([]*container.TopResponse, error) {
 	tops := make([]*container.TopResponse, len(list))
 	g, gctx := errgroup.WithContext(ctx)

@@ -190,7 +190,7 @@ func (a *app) up(ctx context.Context, f upFlags, services []string) error {
 	return a.copyImages(ctx, c, p.Stack.Name)
 }
 
-// attached are those of services whose output a foreground up follows.
+// attached returns the services whose output a foreground up follows.
 func attached(s stack.Stack, services []string) []string {
 	follow := slices.DeleteFunc(slices.Clone(services), func(name string) bool { return s.Services[name].NoAttach })
 	if len(follow) == 0 {
@@ -199,7 +199,7 @@ func attached(s stack.Stack, services []string) []string {
 	return follow
 }
 
-// chosenServices are the services that an up is about: those named and what they need, or all.
+// chosenServices returns the named services and their dependencies, or all if none is named.
 func chosenServices(s stack.Stack, named []string, noDeps bool) []string {
 	set := map[string]bool{}
 	var add func(name string)

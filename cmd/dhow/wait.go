@@ -71,7 +71,7 @@ func (a *app) waitFirst(ctx context.Context, services []string) (int, error) {
 		if e.Err == nil || !a.cluster.Lost(e.container, e.Err) {
 			return e.Code, e.Err
 		}
-		gone = e.Err // its node has gone: the others are waited for
+		gone = e.Err // its node is lost, so wait for the others
 	}
 	return 0, gone
 }
