@@ -9,6 +9,8 @@ import (
 	"sync"
 
 	"github.com/moby/buildkit/client"
+
+	"github.com/dhow-project/dhow/runtime/build/hostgateway"
 )
 
 // Connect returns a client of the builder.
@@ -142,15 +144,13 @@ func (b *builder) gateway(ctx context.Context, c *client.Client, req *request) e
 	if !req.gateway {
 		return nil
 	}
-	workers, err := c.ListWorkers(ctx)
+	ip, err := hostgateway.Lookup(ctx, c)
 	if err != nil {
 		return err
 	}
-	for _, w := range workers {
-		if ip := w.Labels["org.mobyproject.buildkit.worker.moby.host-gateway-ip"]; ip != "" {
-			req.attrs["add-hosts"] = strings.ReplaceAll(req.attrs["add-hosts"], "="+hostGateway, "="+ip)
-			return nil
-		}
+	if ip == "" {
+		return badRequest("extra host %s: this machine's address is not known to the builder: give it as a number", hostgateway.Name)
 	}
-	return badRequest("extra host %s: this machine's address is not known to the builder: give it as a number", hostGateway)
+	req.attrs["add-hosts"] = strings.ReplaceAll(req.attrs["add-hosts"], "="+hostgateway.Name, "="+ip)
+	return nil
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/moby/buildkit/client"
 	"github.com/moby/buildkit/frontend/dockerui"
 	"github.com/moby/buildkit/util/entitlements"
+
+	"github.com/dhow-project/dhow/runtime/build/hostgateway"
 )
 
 // request is what POST /build asks for, in its query.
@@ -193,7 +195,7 @@ func (r *request) readRun(q url.Values) error {
 		if !ok || name == "" || addr == "" {
 			return badRequest("extra host %q: want NAME:ADDRESS", h)
 		}
-		r.gateway = r.gateway || addr == hostGateway
+		r.gateway = r.gateway || addr == hostgateway.Name
 		hosts = append(hosts, name+"="+strings.Trim(addr, "[]"))
 	}
 	if len(hosts) > 0 {
@@ -210,9 +212,6 @@ func (r *request) readRun(q url.Values) error {
 	}
 	return r.readUlimits(q.Get("ulimits"))
 }
-
-// hostGateway stands for the machine's address as containers see it.
-const hostGateway = "host-gateway"
 
 func (r *request) readUlimits(text string) error {
 	if text == "" {

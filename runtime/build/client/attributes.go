@@ -8,6 +8,7 @@ import (
 
 	"github.com/moby/buildkit/solver/pb"
 
+	"github.com/dhow-project/dhow/runtime/build/hostgateway"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -74,14 +75,11 @@ func attest(a map[string]string, kind, how string) {
 	}
 }
 
-// hostGateway is the address of the machine that builds.
-const hostGateway = "host-gateway"
-
 func extraHosts(hosts []string, gateway string) (string, error) {
 	var out []string
 	for _, h := range hosts {
 		name, addr, _ := strings.Cut(h, "=")
-		if addr == hostGateway {
+		if addr == hostgateway.Name {
 			if gateway == "" {
 				return "", fmt.Errorf("extra host %s: the builder does not tell the address of its machine", name)
 			}

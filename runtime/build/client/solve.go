@@ -20,6 +20,7 @@ import (
 	"github.com/dhow-project/dhow/api"
 	apiclient "github.com/dhow-project/dhow/api/client"
 	"github.com/dhow-project/dhow/internal/logins"
+	"github.com/dhow-project/dhow/runtime/build/hostgateway"
 	"github.com/dhow-project/dhow/runtime/image/lend"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -199,17 +200,8 @@ func inherit[V any](to, from map[string]V) {
 // gateway asks the builder for its machine's address when one of hosts wants it.
 func (s *solver) gateway(ctx context.Context, hosts []string) (string, error) {
 	for _, h := range hosts {
-		if !strings.HasSuffix(h, "="+hostGateway) {
-			continue
-		}
-		workers, err := s.builder.ListWorkers(ctx)
-		if err != nil {
-			return "", err
-		}
-		for _, w := range workers {
-			if ip := w.Labels["org.mobyproject.buildkit.worker.moby.host-gateway-ip"]; ip != "" {
-				return ip, nil
-			}
+		if strings.HasSuffix(h, "="+hostgateway.Name) {
+			return hostgateway.Lookup(ctx, s.builder)
 		}
 	}
 	return "", nil

@@ -45,6 +45,7 @@ import (
 
 	"github.com/dhow-project/dhow/runtime/build"
 	dockerfile "github.com/dhow-project/dhow/runtime/build/frontend"
+	"github.com/dhow-project/dhow/runtime/build/hostgateway"
 	"github.com/dhow-project/dhow/runtime/image"
 	"github.com/dhow-project/dhow/runtime/image/lend"
 )
@@ -84,7 +85,7 @@ func newWorker(ctx context.Context, s build.Settings, st *stores, hosts docker.R
 		Labels: map[string]string{
 			label.Executor: "oci", label.Snapshotter: lend.Snapshotter, label.Hostname: hostname,
 			label.Network: "dhow", label.OCIProcessMode: oci.ProcessSandbox.String(),
-			"org.mobyproject.buildkit.worker.moby.host-gateway-ip": s.HostGateway,
+			hostgateway.Label: s.HostGateway,
 		},
 		Platforms:        []ocispec.Platform{platforms.Normalize(platforms.DefaultSpec())},
 		GCPolicy:         gcPolicy(s.CacheLimit),
