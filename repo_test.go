@@ -105,7 +105,7 @@ var layers = []struct {
 	{[]string{"runtime/oci", "runtime/health"}, []string{"stack", "runtime"}, "translation of nouns"},
 	{[]string{"runtime/image/..."}, []string{"stack", "runtime", "runtime/image/...", "internal/logins", "internal/durable"}, "adapters never import each other"},
 	{[]string{"runtime/build"}, []string{"api", "stack", "runtime", "internal/durable"}, "the daemon's side: starts the builder"},
-	{[]string{"runtime/build/client"}, []string{"api", "api/client", "stack", "runtime", "runtime/build/hostgateway", "runtime/image/lend", "internal/logins"}, "a client: knows the daemon by its socket only"},
+	{[]string{"runtime/build/client"}, []string{"api", "api/client", "stack", "runtime", "runtime/build/hostgateway", "runtime/image/lend", "internal/dockerfile", "internal/logins"}, "a client: knows the daemon by its socket only"},
 	{[]string{"runtime/build/frontend"}, nil, "reads Dockerfiles, as BuildKit asks for it"},
 	{[]string{"runtime/build/..."}, []string{"api", "stack", "runtime", "runtime/build/...", "runtime/image", "runtime/image/lend", "internal/durable", "internal/logins"}, "BuildKit on the daemon's image store"},
 	{[]string{"cmd/dhow-build"}, []string{"runtime/build/..."}, "a program of its own, so that others stay small"},

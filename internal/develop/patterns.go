@@ -1,17 +1,16 @@
 package develop
 
 import (
+	"bytes"
 	"fmt"
-	"os"
 	"path"
 	"path/filepath"
 	"strings"
 
 	"github.com/moby/patternmatcher"
 	"github.com/moby/patternmatcher/ignorefile"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
+	"github.com/dhow-project/dhow/internal/dockerfile"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -29,28 +28,21 @@ func newPatterns(dir string, list []string) (*patterns, error) {
 	return &patterns{dir, m}, nil
 }
 
-// Ignored reads what a build leaves out: the patterns beside the Dockerfile, or
-// those of the whole context. Neither need be there.
+// Ignored returns the patterns of the ignore file that the build uses, if any.
+// b.Context must be an absolute path.
 func Ignored(b stack.Build) ([]string, error) {
-	dockerfile := b.Dockerfile
-	if dockerfile == "" {
-		dockerfile = "Dockerfile"
-	}
-	if !filepath.IsAbs(dockerfile) {
-		dockerfile = filepath.Join(b.Context, dockerfile)
-	}
-	for _, name := range []string{dockerfile + ".dockerignore", filepath.Join(b.Context, ".dockerignore")} {
-		f, err := os.Open(name)
-		if gone(err) {
-			continue
+	var file string
+	if b.Inline == "" {
+		var err error
+		if file, err = dockerfile.Find(b.Context, b.Dockerfile); err != nil {
+			file = dockerfile.Path(b.Context, b.Dockerfile) // it may be created during the watch
 		}
-		if err != nil {
-			return nil, err
-		}
-		defer f.Close()
-		return ignorefile.ReadAll(transform.NewReader(f, unicode.BOMOverride(transform.Nop))) // PowerShell writes UTF-16
 	}
-	return nil, nil
+	_, text, err := dockerfile.ReadIgnore(b.Context, file)
+	if err != nil {
+		return nil, err
+	}
+	return ignorefile.ReadAll(bytes.NewReader(text))
 }
 
 // matches says whether a pattern takes a path, or a directory that it is in.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -12,32 +11,28 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 	"github.com/moby/patternmatcher"
 	"github.com/moby/patternmatcher/ignorefile"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
+	"github.com/dhow-project/dhow/internal/dockerfile"
 	"github.com/dhow-project/dhow/stack"
 )
 
 // define finds the Dockerfile.
 func (in *inputs) define(name string, b stack.Build) error {
 	_, local := in.trees["context"]
-	in.dockerfile = cmp.Or(b.Dockerfile, defaultDockerfile)
-	file, text := defaultDockerfile, []byte(b.Inline)
+	in.dockerfile = cmp.Or(b.Dockerfile, dockerfile.DefaultName)
+	file, text := dockerfile.DefaultName, []byte(b.Inline)
 	if b.Inline != "" {
 		in.dockerfile = "dockerfile_inline"
 	} else {
-		if !filepath.IsAbs(in.dockerfile) {
-			if in.dir == "" {
-				in.attrs["filename"] = in.dockerfile // inside what is fetched
-				return nil
-			}
-			in.dockerfile = filepath.Join(in.dir, in.dockerfile)
+		if in.dir == "" && !filepath.IsAbs(in.dockerfile) {
+			in.attrs["filename"] = in.dockerfile // relative to the remote context
+			return nil
 		}
 		var err error
-		if in.dockerfile, err = findDockerfile(in.dockerfile); err != nil {
+		if in.dockerfile, err = dockerfile.Find(in.dir, in.dockerfile); err != nil {
 			return err
 		}
-		if text, err = readText(in.dockerfile); err != nil {
+		if text, err = dockerfile.ReadText(in.dockerfile); err != nil {
 			return err
 		}
 		file = filepath.Base(in.dockerfile)
@@ -61,17 +56,6 @@ func (in *inputs) define(name string, b stack.Build) error {
 	return nil
 }
 
-// readText reads a file that a Windows tool may have saved as UTF-16, as > of
-// PowerShell does.
-func readText(path string) ([]byte, error) {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	return text, err
-}
-
 // definitionState returns a directory with the Dockerfile and its ignore file. It is
 // sent with the request, because fetching both files takes the builder longer than
 // the rest of a cached build.
@@ -84,15 +68,14 @@ func definitionState(file string, text, ignored []byte) llb.State {
 // ignored is the content of the Dockerfile's own .dockerignore or of the
 // context's. It is never empty: the builder would look for another one.
 func (in *inputs) ignored() ([]byte, error) {
-	for _, path := range []string{in.dockerfile + ".dockerignore", filepath.Join(in.dir, ".dockerignore")} {
-		if !filepath.IsAbs(path) {
-			continue // of a Dockerfile or a context that is no file
-		}
-		if text, err := readText(path); err == nil {
-			return append(text, '\n'), checkPatterns(path, text)
-		}
+	path, text, err := dockerfile.ReadIgnore(in.dir, in.dockerfile)
+	if err != nil {
+		return nil, err
 	}
-	return []byte("# nothing\n"), nil
+	if path == "" {
+		return []byte("# nothing\n"), nil
+	}
+	return append(text, '\n'), checkPatterns(path, text)
 }
 
 // checkPatterns finds the line that the builder would refuse without its number.

@@ -1,6 +1,7 @@
-package client
+package dockerfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,19 +10,31 @@ import (
 	"strings"
 )
 
-const defaultDockerfile = "Dockerfile"
+// DefaultName is the Dockerfile of a build that names none.
+const DefaultName = "Dockerfile"
 
-// findDockerfile returns the path of the file itself when path is a link that
-// leads out of its directory, as only the directory is sent.
-func findDockerfile(path string) (string, error) {
-	found, err := filepath.EvalSymlinks(path)
-	if errors.Is(err, fs.ErrNotExist) && filepath.Base(path) == defaultDockerfile {
-		lower := filepath.Join(filepath.Dir(path), strings.ToLower(defaultDockerfile))
-		if _, e := os.Lstat(lower); e == nil {
-			path = lower
-			found, err = filepath.EvalSymlinks(path)
+// Path returns the path of the Dockerfile called name ("" for the default) in a
+// context directory. Like Docker, it falls back from Dockerfile to dockerfile. The
+// file need not exist.
+func Path(context, name string) string {
+	path := cmp.Or(name, DefaultName)
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(context, path)
+	}
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && filepath.Base(path) == DefaultName {
+		lower := filepath.Join(filepath.Dir(path), strings.ToLower(DefaultName))
+		if _, err := os.Lstat(lower); err == nil {
+			return lower
 		}
 	}
+	return path
+}
+
+// Find is like Path, but requires a regular file. It resolves a symlink that leads
+// out of its directory, because only that directory is sent to the builder.
+func Find(context, name string) (string, error) {
+	path := Path(context, name)
+	found, err := filepath.EvalSymlinks(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if like := similar(path); like != "" {
 			return "", fmt.Errorf("no %s in %s: did you mean %s?", filepath.Base(path), filepath.Dir(path), like)
