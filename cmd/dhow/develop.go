@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +17,7 @@ import (
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/api/client"
 	"github.com/dhow-project/dhow/internal/develop"
+	"github.com/dhow-project/dhow/internal/dockerfile"
 	"github.com/dhow-project/dhow/internal/plain"
 	"github.com/dhow-project/dhow/internal/treewatch"
 	"github.com/dhow-project/dhow/runtime"
@@ -96,8 +96,8 @@ func (a *app) newSession(p *compose.Project) (*session, error) {
 			if b.Inline == "" && slices.ContainsFunc(s.Watch, func(w stack.Watch) bool { return w.Action == stack.WatchRebuild }) {
 				// Who mends a mistake in the Dockerfile waits for the next build. It has no
 				// patterns: many a .dockerignore leaves it out.
-				dockerfile := stack.Watch{Path: within(b.Context, cmp.Or(b.Dockerfile, "Dockerfile")), Action: stack.WatchRebuild}
-				list = append(list, develop.Service{Name: name, Watch: []stack.Watch{dockerfile}})
+				rebuild := stack.Watch{Path: dockerfile.Path(b.Context, b.Dockerfile), Action: stack.WatchRebuild}
+				list = append(list, develop.Service{Name: name, Watch: []stack.Watch{rebuild}})
 			}
 		}
 		list = append(list, s)
