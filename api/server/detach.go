@@ -82,7 +82,8 @@ func scanKeys(p []byte, held int, keys []byte) (out []byte, seen int, escaped bo
 			out = append(out, b)
 			continue
 		}
-		if held++; held == len(keys) {
+		held++
+		if held == len(keys) {
 			return out, 0, true
 		}
 	}

@@ -131,7 +131,8 @@ func TestDockerCLIRun(t *testing.T) {
 		t.Errorf("run echo: %q", out)
 	}
 	cmd := c.command("run", "--rm", "busybox", "sh", "-c", "exit 7")
-	if err := cmd.Run(); cmd.ProcessState.ExitCode() != 7 {
+	err := cmd.Run()
+	if cmd.ProcessState.ExitCode() != 7 {
 		t.Errorf("run exit 7: %v", err)
 	}
 	cmd = c.command("run", "-i", "--rm", "busybox", "cat")
@@ -177,7 +178,8 @@ func TestDockerCLITerminal(t *testing.T) {
 		_, _ = io.WriteString(in, input)
 		for !strings.Contains(seen, want) {
 			n, err := out.Read(buf)
-			if seen += string(buf[:n]); err != nil {
+			seen += string(buf[:n])
+			if err != nil {
 				t.Fatalf("docker %s ended early: %q", args, seen)
 			}
 		}
@@ -241,7 +243,8 @@ func TestDockerCLILogsAndExec(t *testing.T) {
 	}
 	w.engine.OnExec(execByName)
 	fail := c.command("exec", "app", "no")
-	if err := fail.Run(); fail.ProcessState.ExitCode() != 127 {
+	err := fail.Run()
+	if fail.ProcessState.ExitCode() != 127 {
 		t.Errorf("exec of a missing command: %v", err)
 	}
 	c.run(words("exec app yes"), "yes!")

@@ -129,7 +129,8 @@ func (s *server) open(ctx context.Context, node, target string) (io.ReadCloser, 
 // passContainer sends a request about a container to the node that has it.
 func (s *server) passContainer(w http.ResponseWriter, r *http.Request, at place) error {
 	path := r.URL.Path
-	if ref := r.PathValue("id"); at.container != "" {
+	ref := r.PathValue("id")
+	if at.container != "" {
 		path = strings.Replace(path, "/containers/"+ref, "/containers/"+at.container, 1)
 	}
 	how := passing{path: path}

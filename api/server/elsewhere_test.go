@@ -51,7 +51,8 @@ func TestContainersOnOtherNodes(t *testing.T) {
 			t.Errorf("%s: exec -i cat: %q, %v", m.id, got, err)
 		}
 		fail := c.command("exec", "app", "no")
-		if err := fail.Run(); fail.ProcessState.ExitCode() != 127 {
+		err := fail.Run()
+		if fail.ProcessState.ExitCode() != 127 {
 			t.Errorf("%s: exec of a missing command: %v", m.id, err)
 		}
 		c.run(words("exec -d app yes"))
@@ -129,7 +130,8 @@ func TestDeadNodes(t *testing.T) {
 	quick := func(what string, max time.Duration, fn func()) {
 		t.Helper()
 		start := time.Now()
-		if fn(); time.Since(start) > max {
+		fn()
+		if time.Since(start) > max {
 			t.Errorf("%s took %s", what, time.Since(start))
 		}
 	}

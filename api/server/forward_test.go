@@ -114,7 +114,8 @@ func TestLeaderChangeGoesUnnoticed(t *testing.T) {
 		f := newFleet(t, 3)
 		lost := 0
 		f.nodes[0].onPut = func() error {
-			if lost++; lost%2 == 1 {
+			lost++
+			if lost%2 == 1 {
 				return fmt.Errorf("apply: %w", cluster.ErrLeaderLost)
 			}
 			return nil

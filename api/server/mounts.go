@@ -2,8 +2,9 @@ package server
 
 import (
 	"io/fs"
+	"maps"
 	"path"
-	"sort"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -24,7 +25,7 @@ func toMounts(req *createRequest) ([]stack.Mount, error) {
 		}
 		out = append(out, m)
 	}
-	for _, target := range sortedKeys(req.HostConfig.Tmpfs) {
+	for _, target := range slices.Sorted(maps.Keys(req.HostConfig.Tmpfs)) {
 		m, err := parseTmpfs(target, req.HostConfig.Tmpfs[target])
 		if err != nil {
 			return nil, err
@@ -45,7 +46,7 @@ func toMounts(req *createRequest) ([]stack.Mount, error) {
 		}
 		taken[m.Target] = true
 	}
-	for _, target := range sortedKeys(req.Volumes) {
+	for _, target := range slices.Sorted(maps.Keys(req.Volumes)) {
 		m, err := parseBind(target, req.HostConfig.VolumeDriver)
 		if err != nil {
 			return nil, err
@@ -55,15 +56,6 @@ func toMounts(req *createRequest) ([]stack.Mount, error) {
 		}
 	}
 	return out, nil
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
-	return keys
 }
 
 // parseBind reads "TARGET", "SOURCE:TARGET" or "SOURCE:TARGET:OPTIONS".

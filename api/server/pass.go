@@ -243,7 +243,8 @@ func (s *server) whileUp(ctx context.Context, node string, leader bool) (context
 			if limit != before { // for another reason
 				doubt, before = 0, limit
 			}
-			if doubt += lookAround; limit > 0 && doubt >= max(limit, first) {
+			doubt += lookAround
+			if limit > 0 && doubt >= max(limit, first) {
 				cancel(errNodeGone)
 				return
 			}

@@ -28,7 +28,7 @@ func (p *pruning) removed(what string, err error) bool {
 		return true
 	case errors.Is(err, runtime.ErrNotFound), errors.Is(err, runtime.ErrConflict), errors.Is(err, runtime.ErrForbidden):
 	default:
-		p.server.log.Warn("not pruned", "what", what, "err", err)
+		p.server.log.Warn("not pruned", "what", what, "error", err)
 		if len(p.left) < maxLeft {
 			p.left = append(p.left, wordsOf(err))
 		}

@@ -24,7 +24,8 @@ type command []string
 func (c *command) UnmarshalJSON(data []byte) error {
 	var one *string
 	if json.Unmarshal(data, &one) == nil {
-		if *c = nil; one != nil {
+		*c = nil
+		if one != nil {
 			*c = command{*one}
 		}
 		return nil

@@ -26,7 +26,8 @@ func (r *returning) add(id string, n int) {
 	if r.ids == nil {
 		r.ids = map[string]int{}
 	}
-	if r.ids[id] += n; r.ids[id] == 0 {
+	r.ids[id] += n
+	if r.ids[id] == 0 {
 		delete(r.ids, id)
 	}
 }

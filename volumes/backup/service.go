@@ -101,7 +101,7 @@ func (s *Service) withTree(ctx context.Context, volume string, mode Mode, do fun
 	// may hang in the kernel, as with a network disk that does not answer.
 	defer context.AfterFunc(ctx, func() {
 		if err := resume(); err != nil {
-			s.cfg.Log.Error("resume containers of a backup that was given up", "volume", volume, "err", err)
+			s.cfg.Log.Error("resume containers of a backup that was given up", "volume", volume, "error", err)
 		}
 	})()
 	return do(ctx, dir) // which fails when ctx ends before the last byte was read
