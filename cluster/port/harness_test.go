@@ -9,10 +9,12 @@ import (
 	"net/http"
 	"runtime"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/dhow-project/dhow/cluster/identity"
+	"github.com/dhow-project/dhow/overlaynet/nettest"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -235,4 +237,17 @@ func do(c *http.Client, req *http.Request) (string, error) {
 		err = fmt.Errorf("%s: %s", res.Status, b)
 	}
 	return string(b), err
+}
+
+// refusingAddr returns an address that refuses connections: the test binds it
+// and does not listen.
+func refusingAddr(t testing.TB) string {
+	t.Helper()
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	nettest.Must(t, err)
+	t.Cleanup(func() { syscall.Close(fd) })
+	nettest.Must(t, syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}))
+	bound, err := syscall.Getsockname(fd)
+	nettest.Must(t, err)
+	return fmt.Sprintf("127.0.0.1:%d", bound.(*syscall.SockaddrInet4).Port)
 }

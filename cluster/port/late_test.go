@@ -20,6 +20,7 @@ import (
 // An abandoned request must not arrive later. A command that was reported as failed
 // would otherwise run after the next one.
 func TestWhatIsGivenUpIsNotDelivered(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

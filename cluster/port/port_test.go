@@ -241,7 +241,7 @@ func TestADeadNodeFailsSoonAndByName(t *testing.T) {
 	}
 	defer mute.Close()
 	w.put("mute", mute.Addr().String())
-	w.put("gone", "127.0.0.1:1")
+	w.put("gone", refusingAddr(t))
 	for _, id := range []string{"mute", "gone", "unknown"} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // longer than any dialling
 		_, err := get(ctx, a.HTTPClient(id), "http://"+id+"/")

@@ -419,7 +419,7 @@ func TestALieAboutAnAddressKeepsNobodyApart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer hole.Close()
-	for what, lie := range map[string]string{"another node": liar.Addr().String(), "nobody": "127.0.0.1:1", "silence": hole.Addr().String()} {
+	for what, lie := range map[string]string{"another node": liar.Addr().String(), "nobody": refusingAddr(t), "silence": hole.Addr().String()} {
 		b := w.add("asks"+strings.Fields(what)[0], stack.RoleManager, func(c *Config) { c.Resolver = wrongResolver{w, lie} })
 		if got, err := greeting(mustDial(t, b.Port, "n1", ProtoGRPC)); err != nil || !strings.HasPrefix(got, b.id) {
 			t.Errorf("%s: %q, %v", what, got, err)

@@ -36,6 +36,7 @@ func TestAVanishedMachineDoesNotHang(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root for network namespaces")
 	}
+	t.Parallel()
 	a, b := fmt.Sprintf("dhwA%d", os.Getpid()), fmt.Sprintf("dhwB%d", os.Getpid())
 	for _, ns := range []string{a, b} {
 		ip(t, "netns", "add", ns)
@@ -63,7 +64,7 @@ func TestAVanishedMachineDoesNotHang(t *testing.T) {
 	begin := time.Now()
 	select {
 	case line := <-client:
-		if !strings.HasPrefix(line, "ended") || time.Since(begin) < 3*time.Second {
+		if !strings.HasPrefix(line, "ended false") || time.Since(begin) < 3*time.Second {
 			t.Fatalf("after %s: %s", time.Since(begin), line)
 		}
 		t.Logf("after %s: %s", time.Since(begin).Round(100*time.Millisecond), line)
