@@ -243,7 +243,7 @@ func TestDockerCLILogsAndExec(t *testing.T) {
 	}
 	w.engine.OnExec(execByName)
 	fail := c.command("exec", "app", "no")
-	err := fail.Run()
+	err = fail.Run()
 	if fail.ProcessState.ExitCode() != 127 {
 		t.Errorf("exec of a missing command: %v", err)
 	}
