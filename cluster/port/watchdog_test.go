@@ -3,7 +3,6 @@ package port
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -168,7 +167,7 @@ func vanishClient(t *testing.T) {
 	defer cancel()
 	for { // the same connection, until no answer comes
 		if _, err := get(ctx, c, "http://server/"); err != nil {
-			fmt.Println(":ended", errors.Is(err, context.DeadlineExceeded), err)
+			fmt.Println(":ended", ctx.Err() != nil, err)
 			return
 		}
 	}

@@ -116,14 +116,6 @@ func (a *app) newSession(p *compose.Project) (*session, error) {
 	return &session{app: a, p: p, rules: rules, tree: tree}, nil
 }
 
-// within is a path in a directory, unless it has one of its own.
-func within(dir, path string) string {
-	if filepath.IsAbs(path) {
-		return path
-	}
-	return filepath.Join(dir, path)
-}
-
 // Close ends the watch of the files.
 func (s *session) Close() { _ = s.tree.Close() } // it is only read
 
