@@ -18,7 +18,8 @@ func (p place) ask(resolver, name string, n int) (samples, error) {
 	for range n {
 		start := time.Now()
 		found, err := r.Lookup(name)
-		if out = append(out, time.Since(start)); err != nil {
+		out = append(out, time.Since(start))
+		if err != nil {
 			return out, err
 		}
 		if len(found) == 0 {

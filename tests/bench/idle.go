@@ -49,7 +49,8 @@ func usageOf(pid int) (u usage, err error) {
 	}
 	for line := range strings.Lines(string(net)) {
 		name, counters, _ := strings.Cut(strings.TrimSpace(line), ":")
-		if f := strings.Fields(counters); name == "eth0" {
+		f := strings.Fields(counters)
+		if name == "eth0" {
 			u.bytes, u.packets = number(f[0])+number(f[8]), number(f[1])+number(f[9])
 		}
 	}

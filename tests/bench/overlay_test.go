@@ -74,7 +74,8 @@ func (g *grid) names(w wiring) float64 {
 			got, err := w.client.ask(w.resolver, "far", 5000)
 			mu.Lock()
 			defer mu.Unlock()
-			if all = append(all, got...); err != nil {
+			all = append(all, got...)
+			if err != nil {
 				g.Error(err)
 			}
 		})

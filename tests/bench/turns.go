@@ -107,7 +107,8 @@ func (p place) setup(addr string) time.Duration {
 			}
 			err = s.ask()
 			out = append(out, time.Since(start))
-			if s.close(); err != nil {
+			s.close()
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -212,7 +213,8 @@ func (s socket) ask() error {
 		case got == 0:
 			return errors.New("read the answer: it ends too early")
 		}
-		if n += got; bytes.HasSuffix(buf[:n], answerEnd) {
+		n += got
+		if bytes.HasSuffix(buf[:n], answerEnd) {
 			return nil
 		}
 	}

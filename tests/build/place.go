@@ -44,7 +44,8 @@ func (f files) write(t *testing.T) string {
 // solve has dhow-build make images, as dhow does.
 func (p *place) solve(t *testing.T, o api.BuildOrder, in netlab.Input) (api.BuildResult, string) {
 	t.Helper()
-	if o.Host = p.Socket(); o.Progress == "" {
+	o.Host = p.Socket()
+	if o.Progress == "" {
 		o.Progress = "plain"
 	}
 	order, err := json.Marshal(o)

@@ -184,7 +184,8 @@ func (l *links) ways(f facts) error {
 		if x == nil || x.Type() != "vxlan" || n.HardwareAddr[0]&1 != 0 || n.HardwareAddr.String() == x.Attrs().HardwareAddr.String() {
 			continue
 		}
-		if at := l.place(n.LinkIndex); n.IP != nil {
+		at := l.place(n.LinkIndex)
+		if n.IP != nil {
 			f.add("%s: way to %s by %s", at, n.HardwareAddr, n.IP)
 		} else {
 			f.add("%s: frames to %s into the tunnel", at, n.HardwareAddr)

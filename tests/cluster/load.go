@@ -75,7 +75,8 @@ func (l *Load) note(a Asker, took time.Duration, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.slowest = max(l.slowest, took)
-	if l.sent[a.Who]++; err != nil {
+	l.sent[a.Who]++
+	if err != nil {
 		l.lost = append(l.lost, fmt.Sprintf("%s %s: %v", time.Now().Format("05.000"), a.Who, err))
 	}
 }
@@ -90,7 +91,8 @@ func (l *Load) Lost(what string) {
 	l.mu.Unlock()
 	all := 0
 	for _, a := range l.askers {
-		if all += sent[a.Who]; sent[a.Who] == 0 {
+		all += sent[a.Who]
+		if sent[a.Who] == 0 {
 			l.c.Errorf("%s: %s got no answer", what, a.Who)
 		}
 	}

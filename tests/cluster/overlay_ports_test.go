@@ -85,7 +85,8 @@ func (c *C) closed(h *netlab.Host, at, port string) {
 	netlab.Eventually(c, 5*time.Second, fmt.Sprintf("%s refuses %s", at, port), func() error {
 		start := time.Now()
 		r := h.Get("http://" + net.JoinHostPort(at, port) + "/")
-		if took := time.Since(start); r.Code != 7 { // refused; 28 were a timeout
+		took := time.Since(start)
+		if r.Code != 7 { // refused; 28 were a timeout
 			return fmt.Errorf("after %s: %w (exit code %d, want 7)", took, r.Err(), r.Code)
 		}
 		return nil
@@ -124,7 +125,8 @@ func TestPublishedPorts(t *testing.T) {
 	var warned string
 	c.Step("the stack comes up", func() {
 		r := c.Try(a, "up", "-d", "--wait")
-		if warned = r.Stderr; r.Code != 0 {
+		warned = r.Stderr
+		if r.Code != 0 {
 			t.Fatal(r.Err())
 		}
 		c.Listens("ports", "80", "web", "fixed", "near", "stuck", "inner")
@@ -205,7 +207,8 @@ func TestPublishedPorts(t *testing.T) {
 		for _, h := range c.Hosts {
 			for range 5 {
 				task, _, err := seen(client, h.Addr, "8083")
-				if tasks[task] = true; err != nil {
+				tasks[task] = true
+				if err != nil {
 					t.Errorf("%s: %v", h.Name, err)
 				}
 			}

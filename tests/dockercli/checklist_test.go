@@ -127,7 +127,8 @@ func TestEventsComeAtOnce(t *testing.T) {
 			if strings.HasPrefix(e.Action, "exec_") {
 				continue // of the probes
 			}
-			if seen = append(seen, e.Action); e.Action != "health_status: "+want {
+			seen = append(seen, e.Action)
+			if e.Action != "health_status: "+want {
 				t.Fatalf("event %q, want health_status: %s; before %v", e.Action, want, seen)
 			}
 			return
@@ -150,7 +151,8 @@ func TestEventsComeAtOnce(t *testing.T) {
 			State struct{ Running, Restarting bool }
 		}
 		if e.Action == "die" || e.Action == "stop" { // who follows a stack asks now whether that was the end
-			if d.call("GET", "/containers/app/json", "", 200, &c); !c.State.Running && !c.State.Restarting {
+			d.call("GET", "/containers/app/json", "", 200, &c)
+			if !c.State.Running && !c.State.Restarting {
 				t.Errorf("%s of a restart: the container is over: %+v", e.Action, c.State)
 			}
 		}
@@ -384,7 +386,8 @@ func TestNothingOfACreateIsIgnored(t *testing.T) {
 	// Zero values of fields that newer and older clients know are no wish.
 	id := d.create("zeros", `"Cmd":"true","Nonsense":null,"HostConfig":{"KernelMemory":0,"Another":"","List":[],"Map":{}}`)
 	var c struct{ Config struct{ Cmd []string } }
-	if d.call("GET", "/containers/"+id+"/json", "", 200, &c); !slices.Equal(c.Config.Cmd, []string{"true"}) {
+	d.call("GET", "/containers/"+id+"/json", "", 200, &c)
+	if !slices.Equal(c.Config.Cmd, []string{"true"}) {
 		t.Errorf("a command given as one string: %v", c.Config.Cmd)
 	}
 	for path, body := range map[string]string{

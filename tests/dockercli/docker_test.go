@@ -152,7 +152,8 @@ func (d *Docker) interact(line string, code int, steps [][2]string) {
 	until := func(want string) {
 		for !strings.Contains(seen, want) {
 			n, err := out.Read(buf)
-			if seen += string(buf[:n]); err != nil {
+			seen += string(buf[:n])
+			if err != nil {
 				d.Fatalf("docker %s ended early, waiting for %q: %q", line, want, seen)
 			}
 		}
@@ -240,7 +241,8 @@ func (d *Docker) waitLog(name, want string) {
 	seen, buf := "", make([]byte, 4096)
 	for !strings.Contains(seen, want) {
 		n, err := r.Read(buf)
-		if seen += string(buf[:n]); err != nil {
+		seen += string(buf[:n])
+		if err != nil {
 			d.Fatalf("log of %s ended: %q", name, seen)
 		}
 	}
@@ -259,7 +261,8 @@ func TestEvents(t *testing.T) {
 	var order []string
 	got := follow.until("volume destroy")
 	for _, e := range got {
-		switch key := e.Type + " " + e.Action; {
+		key := e.Type + " " + e.Action
+		switch {
 		case e.Type == "image", strings.HasPrefix(e.Action, "exec_"): // of the health check, which may be under way at the end
 		default:
 			order = append(order, key)
@@ -342,7 +345,8 @@ func (f *follower) until(last string) (seen []event) {
 		if err := f.dec.Decode(&e); err != nil {
 			f.d.Fatalf("no %s after %v: %v", last, seen, err)
 		}
-		if seen = append(seen, e); e.Type+" "+e.Action == last {
+		seen = append(seen, e)
+		if e.Type+" "+e.Action == last {
 			_ = f.cmd.Process.Kill()
 			_ = f.cmd.Wait()
 			return seen

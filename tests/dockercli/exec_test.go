@@ -68,7 +68,8 @@ func TestExecSurvivesTheDaemon(t *testing.T) {
 	d.Start()
 	d.exitCode(ended.ID, 6)
 	var st struct{ Running bool }
-	if d.call("GET", "/exec/"+running.ID+"/json", "", 200, &st); !st.Running {
+	d.call("GET", "/exec/"+running.ID+"/json", "", 200, &st)
+	if !st.Running {
 		t.Error("the daemon has lost an exec that runs")
 	}
 	resp := d.ask("GET", "/events?filters="+url.QueryEscape(`{"event":["exec_die"]}`), "")

@@ -101,7 +101,8 @@ func addresses(b []byte) (out []netip.Addr, err error) {
 			return nil, errShort
 		}
 		kind, size := binary.BigEndian.Uint16(b[at:]), int(binary.BigEndian.Uint16(b[at+8:]))
-		if at += 10; at+size > len(b) {
+		at += 10
+		if at+size > len(b) {
 			return nil, errShort
 		}
 		if kind == 1 && size == 4 {

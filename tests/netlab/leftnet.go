@@ -19,11 +19,11 @@ func (h *Host) network() []string {
 // settle waits until the daemon has removed what no container uses any more,
 // tells what took longer than on a quiet machine, and returns what stayed.
 func (h *Host) settle() []string {
-	start, told := time.Now(), false
+	start, reported := time.Now(), false
 	left := h.network()
 	for ; len(left) > 0 && time.Since(start) < busy; left = h.network() {
-		if !told && time.Since(start) > 10*time.Second {
-			told = true
+		if !reported && time.Since(start) > 10*time.Second {
+			reported = true
 			h.t.Logf("  slow: %s still has after 10 s: %s", h.NetNS, strings.Join(left, "; "))
 		}
 		time.Sleep(50 * time.Millisecond)
