@@ -92,9 +92,12 @@ var layers = []struct {
 	{[]string{"stack/compose"}, []string{"stack"}, "an adapter from files to nouns"},
 	{[]string{"stack/plan"}, []string{"stack"}, "a pure subject"},
 	{[]string{"overlaynet/ipam"}, []string{"stack"}, "a pure subject"},
-	{[]string{"overlaynet"}, []string{"stack", "runtime", "overlaynet/ipam"}, "a subject declares the interfaces it needs"},
+	{[]string{"overlaynet/desired"}, []string{"stack", "overlaynet/ipam"}, "a pure subject, independent of the data path"},
+	{[]string{"overlaynet/datapath"}, []string{"overlaynet/desired"}, "a data path sees desired states, never their inputs"},
+	{[]string{"overlaynet/hostport"}, []string{"stack", "runtime", "overlaynet/desired"}, "a subject declares the interfaces it needs"},
+	{[]string{"overlaynet"}, []string{"stack", "runtime", "overlaynet/ipam", "overlaynet/desired", "overlaynet/datapath", "overlaynet/hostport"}, "a subject declares the interfaces it needs"},
 	{[]string{"overlaynet/nettest"}, nil, "a harness for kernel tests knows no subject"},
-	{[]string{"overlaynet/..."}, []string{"stack", "runtime", "overlaynet", "overlaynet/ipam"}, "adapters never import each other"},
+	{[]string{"overlaynet/..."}, []string{"stack", "runtime", "overlaynet", "overlaynet/ipam", "overlaynet/desired", "overlaynet/datapath", "overlaynet/hostport"}, "adapters never import each other"},
 	{[]string{"volumes"}, []string{"stack", "runtime", "volumes/internal/...", "internal/durable"}, "a subject declares the interfaces it needs"},
 	{[]string{"volumes/internal/..."}, []string{"stack", "runtime", "volumes", "volumes/internal/...", "internal/durable"}, "how files are written is one matter, on a full disk too"},
 	{[]string{"volumes/volumestest"}, []string{"stack", "runtime", "volumes", "volumes/..."}, "wires the drivers for tests"},
@@ -249,7 +252,7 @@ var impure = map[string][]string{
 }
 
 func TestPurePackagesStayPure(t *testing.T) {
-	pure := []string{"api/readiness", "stack", "stack/plan", "cluster/state", "cluster/reconcile", "cluster/schedule", "cluster/loop", "cluster/address", "cluster/view", "overlaynet/ipam"}
+	pure := []string{"api/readiness", "stack", "stack/plan", "cluster/state", "cluster/reconcile", "cluster/schedule", "cluster/loop", "cluster/address", "cluster/view", "overlaynet/ipam", "overlaynet/desired"}
 	for _, f := range sources(t) {
 		if f.test || !within(f.dir, pure...) {
 			continue

@@ -82,3 +82,18 @@ func TestAnIdleNetworkIsWholeAtOnce(t *testing.T) {
 	must(t, err)
 	wantShow(t, k, "somebody is in it again", "remotes id-front: [{Addrs:[10.70.1.22]", "Addr:10.71.1.1}: {Backends:[{Addr:10.70.1.22", "host [id-front t2]")
 }
+
+// A network whose rules the kernel refuses must not hold up the other networks.
+func TestARefusedNetworkIsNotRetriedWithOthers(t *testing.T) {
+	src, k, m := shop(t)
+	src.set(bridgeNet("bad", "10.70.9.0/24"))
+	k.failing("Apply", errors.New("overlapping interval"))
+	if _, err := m.Connect(t.Context(), overlaynet.Sandbox{ID: "x", Attachments: on("bad")}); err == nil {
+		t.Fatal("no error")
+	}
+	k.failing("Apply", nil)
+	m.SetReady("c1", false)
+	if _, ok := k.picture.ruled["id-bad"]; ok {
+		t.Error("the refused network was part of a later transaction")
+	}
+}

@@ -7,7 +7,7 @@ import (
 
 	mdns "github.com/miekg/dns"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -18,7 +18,7 @@ func (w *throng) reachable(e stack.Endpoint) bool { return e.Node != "n1" && e.U
 // it has an address until that is given back, whether it runs or not.
 func placed(e stack.Endpoint) bool { return e.Node != "n1" }
 
-func mac(addr string) string { return overlaynet.MAC(parseAddr(addr)) }
+func mac(addr string) string { return desired.MAC(parseAddr(addr)) }
 
 func nodeAddr(prefix, node string) string { return prefix + strings.TrimPrefix(node, "n") }
 

@@ -15,6 +15,7 @@ import (
 	mdns "github.com/miekg/dns"
 
 	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -34,14 +35,14 @@ func BenchmarkNames(b *testing.B) {
 	}
 	load := func(i int, ready bool) {
 		s := fmt.Sprintf("s%d/web", i%1000)
-		n.names.SetHost(overlaynet.Host{
+		n.names.SetHost(desired.Host{
 			Sandbox: fmt.Sprint("far", i), Network: "front", Service: s, Remote: true, Ready: ready,
 			Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 70, byte(100 + i>>8), byte(i)})},
 			Names: []string{fmt.Sprint("far-", i), fmt.Sprintf("%012x", i)}, Shared: []string{fmt.Sprint("web", i%1000)},
 		})
 	}
 	for i := range 1000 {
-		n.names.SetService(overlaynet.Service{
+		n.names.SetService(desired.ServiceNames{
 			Network: "front", Service: fmt.Sprintf("s%d/web", i), Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 200, byte(i >> 8), byte(i)})},
 			Names: []string{fmt.Sprint("web", i), fmt.Sprintf("web%d.s%d", i, i)},
 		})

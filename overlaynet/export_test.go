@@ -8,7 +8,7 @@ import (
 // Round is one look at what the Source says, as Run takes it, with the
 // connections that end by it.
 func (m *Manager) Round(ctx context.Context) error {
-	return errors.Join(m.round(ctx), m.forgetFlows(ctx))
+	return errors.Join(m.round(ctx), m.reaper.Reap(ctx))
 }
 
 // RoundOnly leaves the connections to Run.

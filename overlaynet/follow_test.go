@@ -66,7 +66,7 @@ func TestAServiceOverNodes(t *testing.T) {
 		"local 10.70.1.21: true", "inlet 10.70.1.21:80/tcp: true", "!inlet 10.70.1.22",
 		"Routes:map[10.70.1.22:2]", "Addrs:[10.255.0.1/16 fd00:255::1/64]", "2:{Via:192.0.2.2 Addrs:[10.255.0.2 fd00:255::2] MAC:02:42:0a:ff:00:02}",
 		"inbound {Port:4789 Peers:map[192.0.2.2:true 192.0.2.3:true]",
-		"host [id-front t2]: {Sandbox:t2 Network:id-front Addrs:[10.70.1.22] Service:shop/web Remote:true Names:[t2] Shared:[web] Ready:true DNS:[] NetNS:}",
+		"host [id-front t2]: {Sandbox:t2 Network:id-front Addrs:[10.70.1.22] Service:shop/web Remote:true Names:[t2] Shared:[web] Ready:true DNS:[] NetNS: Rank:0}",
 		"service [id-front shop/web]: {Network:id-front Service:shop/web Addrs:[10.71.1.1] Names:[web] Single:false}")
 
 	m.SetReady("c1", false) // it drains

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/hostport"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -100,7 +101,7 @@ func TestPublishedPorts(t *testing.T) {
 		t.Helper()
 		sb.Attachments = on("front")
 		_, err := n.Connect(context.Background(), sb)
-		var taken *overlaynet.PortTaken
+		var taken *hostport.TakenError
 		if !errors.As(err, &taken) || !errors.Is(err, runtime.ErrConflict) || !strings.Contains(err.Error(), holder) {
 			t.Errorf("%+v: got %v; want a conflict naming %s", sb.Ports, err, holder)
 		}

@@ -2,31 +2,25 @@ package overlaynet
 
 import "sync"
 
-// keyLock is a mutex that can be a map's value.
-type keyLock struct{ *sync.Mutex }
-
-func newKeyLock() keyLock { return keyLock{new(sync.Mutex)} }
-
-// keyed holds one mutex per key, as long as somebody holds or wants it.
-type keyed struct {
+// keyedMutex has one mutex per key, for as long as a goroutine holds or awaits it.
+type keyedMutex struct {
 	mu    sync.Mutex
-	locks map[string]*counted // guarded by mu
+	locks map[string]*countedMutex // guarded by mu
 }
 
-type counted struct {
+type countedMutex struct {
 	sync.Mutex
-	users int // guarded by keyed.mu
+	users int // guarded by keyedMutex.mu
 }
 
-// lock waits for the key's mutex and returns what unlocks it.
-func (k *keyed) lock(key string) (unlock func()) {
+func (k *keyedMutex) lock(key string) (unlock func()) {
 	k.mu.Lock()
 	if k.locks == nil {
-		k.locks = map[string]*counted{}
+		k.locks = map[string]*countedMutex{}
 	}
 	c := k.locks[key]
 	if c == nil {
-		c = new(counted)
+		c = new(countedMutex)
 		k.locks[key] = c
 	}
 	c.users++
@@ -36,8 +30,21 @@ func (k *keyed) lock(key string) (unlock func()) {
 		c.Unlock()
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		if c.users--; c.users == 0 {
+		c.users--
+		if c.users == 0 {
 			delete(k.locks, key)
 		}
+	}
+}
+
+// A trigger wakes one loop. Calls of fire coalesce while the loop is busy.
+type trigger chan struct{}
+
+func newTrigger() trigger { return make(trigger, 1) }
+
+func (t trigger) fire() {
+	select {
+	case t <- struct{}{}:
+	default:
 	}
 }

@@ -103,18 +103,63 @@ func (w *world) editFabric(t *rapid.T) {
 	})
 }
 
-// change does one thing to the sandboxes.
+// editSandbox removes or changes a sandbox that exists.
+func (w *world) editSandbox(t *rapid.T, ctx *testing.T, r overlaynet.Restored) {
+	var err error
+	switch rapid.SampledFrom([]string{"remove", "health", "rename", "reattach"}).Draw(t, "change") {
+	case "remove":
+		must(ctx, w.m.Disconnect(ctx.Context(), r.ID))
+		delete(w.have, r.ID)
+		return
+	case "health":
+		r.Ready = !r.Ready
+		w.m.SetReady(r.ID, r.Ready)
+	case "rename":
+		r.DNSNames = []string{r.DNSNames[0] + "x"}
+		_, err = w.m.Rename(r.ID, r.DNSNames)
+	case "reattach": // the last network, because a fresh Manager numbers the interfaces in order
+		last := len(r.Attachments) - 1
+		at := r.Attachments[last]
+		_, err = w.m.DisconnectNetwork(ctx.Context(), r.ID, at.Network)
+		must(ctx, err)
+		if last > 0 && rapid.Bool().Draw(t, "stays out") {
+			r.Attachments = r.Attachments[:last]
+		} else {
+			_, err = w.m.ConnectNetwork(ctx.Context(), r.ID, at)
+		}
+	}
+	must(ctx, err)
+	w.have[r.ID] = r
+}
+
+// restart replaces the Manager. Links and rules survive, and the resolver does not.
+func (w *world) restart(t *testing.T) {
+	must(t, w.m.Round(t.Context()))
+	before, have := w.k.show(), w.config().Sandboxes
+	for i, r := range have {
+		c, _ := w.m.Connected(r.ID)
+		have[i].Connected = *c
+	}
+	clear(w.k.picture.hosts)
+	clear(w.k.picture.services)
+	w.k.picture.rules = newPicture().rules // the first transaction replaces them
+	w.k.counts()
+	w.m = w.k.manager(t, w.src)
+	must(t, w.m.Restore(t.Context(), have))
+	must(t, w.m.Round(t.Context()))
+	if c := w.k.counts(); c["Apply"] > 1 || c["Reset"]+c["Forget"]+c["RemoveSegment"]+c["RemoveSandbox"] > 0 {
+		t.Errorf("a restart disturbs traffic: %v", c)
+	}
+	if after := w.k.show(); after != before {
+		t.Errorf("a restart changes\n%s\nto\n%s", before, after)
+	}
+}
+
+// editSandboxes adds, changes or removes one sandbox.
 func (w *world) editSandboxes(t *rapid.T, ctx *testing.T) {
 	id := fmt.Sprint("c", rapid.IntRange(0, 4).Draw(t, "sandbox"))
 	if r, ok := w.have[id]; ok {
-		if rapid.Bool().Draw(t, "goes") {
-			must(ctx, w.m.Disconnect(ctx.Context(), id))
-			delete(w.have, id)
-			return
-		}
-		r.Ready = !r.Ready
-		w.m.SetReady(id, r.Ready)
-		w.have[id] = r
+		w.editSandbox(t, ctx, r)
 		return
 	}
 	number := id[1] - '0'
@@ -159,7 +204,8 @@ func (w *world) fresh(t *testing.T) string {
 	return k.show()
 }
 
-// Whatever happened before, what is there is what the last state asks for.
+// After any history of changes, failures and restarts, the drivers have what a
+// fresh Manager gives them.
 func TestEveryStateFromEveryOther(t *testing.T) {
 	empty := newWorld(t).k.show()
 	rapid.Check(t, func(rt *rapid.T) {
@@ -177,6 +223,9 @@ func TestEveryStateFromEveryOther(t *testing.T) {
 				case 4:
 					w.editFabric(rt)
 				}
+			}
+			if rapid.IntRange(0, 15).Draw(rt, "restart") == 7 {
+				w.restart(t)
 			}
 			call := rapid.SampledFrom([]string{"", "", "SetSegment", "SetRemotes", "SetMesh", "Apply", "Reset", "Forget"}).Draw(rt, "fails")
 			if call != "" {

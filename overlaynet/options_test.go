@@ -1,7 +1,6 @@
 package overlaynet
 
 import (
-	"maps"
 	"slices"
 	"testing"
 
@@ -9,9 +8,6 @@ import (
 )
 
 func TestTheFileLoaderKnowsTheSameOptions(t *testing.T) {
-	if got, want := stack.NetworkOptions, slices.Sorted(maps.Keys(networkOptions)); !slices.Equal(got, want) {
-		t.Errorf("stack.NetworkOptions:\n%q\nhonoured:\n%q", got, want)
-	}
 	if got, want := stack.AttachmentOptions, []string{optIfname, optSysctls}; !slices.Equal(got, want) {
 		t.Errorf("stack.AttachmentOptions: %q, honoured: %q", got, want)
 	}

@@ -7,42 +7,43 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/datapath"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // picture is everything that the kernel and the resolver were made to have.
 type picture struct {
-	segments map[string]overlaynet.Segment
-	remotes  map[string][]overlaynet.Remote
-	mesh     *overlaynet.Mesh
-	zones    map[string]overlaynet.Zone
-	hosts    map[[2]string]overlaynet.Host
-	services map[[2]string]overlaynet.Service
+	segments map[string]desired.Segment
+	remotes  map[string][]desired.Remote
+	mesh     *desired.Mesh
+	zones    map[string]desired.Zone
+	hosts    map[[2]string]desired.Host
+	services map[[2]string]desired.ServiceNames
 	rules
 }
 
 type rules struct {
-	ruled    map[string]overlaynet.Segment
-	fronts   map[overlaynet.Frontend][]overlaynet.Backend
-	sticky   map[overlaynet.Frontend]bool
-	virtuals map[overlaynet.Virtual]overlaynet.Pool
+	ruled    map[string]desired.Segment
+	fronts   map[desired.Frontend][]desired.Backend
+	sticky   map[desired.Frontend]bool
+	virtuals map[datapath.Virtual]desired.Pool
 	locals   map[netip.Addr]bool
-	inlets   map[overlaynet.Frontend]bool
-	inbound  overlaynet.Inbound
+	inlets   map[desired.Frontend]bool
+	inbound  desired.Inbound
 }
 
 func newPicture() picture {
 	return picture{
-		segments: map[string]overlaynet.Segment{}, remotes: map[string][]overlaynet.Remote{}, zones: map[string]overlaynet.Zone{},
-		hosts: map[[2]string]overlaynet.Host{}, services: map[[2]string]overlaynet.Service{},
+		segments: map[string]desired.Segment{}, remotes: map[string][]desired.Remote{}, zones: map[string]desired.Zone{},
+		hosts: map[[2]string]desired.Host{}, services: map[[2]string]desired.ServiceNames{},
 		rules: rules{
-			ruled: map[string]overlaynet.Segment{}, fronts: map[overlaynet.Frontend][]overlaynet.Backend{}, sticky: map[overlaynet.Frontend]bool{},
-			virtuals: map[overlaynet.Virtual]overlaynet.Pool{}, locals: map[netip.Addr]bool{}, inlets: map[overlaynet.Frontend]bool{},
+			ruled: map[string]desired.Segment{}, fronts: map[desired.Frontend][]desired.Backend{}, sticky: map[desired.Frontend]bool{},
+			virtuals: map[datapath.Virtual]desired.Pool{}, locals: map[netip.Addr]bool{}, inlets: map[desired.Frontend]bool{},
 		},
 	}
 }
 
-func (p *rules) apply(c overlaynet.Change) {
+func (p *rules) apply(c datapath.Change) {
 	for id, s := range c.Segments {
 		if delete(p.ruled, id); s != nil {
 			p.ruled[id] = *s
@@ -63,12 +64,12 @@ func (p *rules) apply(c overlaynet.Change) {
 			p.virtuals[v] = *pool
 		}
 	}
-	for a, there := range c.Locals {
+	for a, there := range c.Hairpins {
 		if delete(p.locals, a); there {
 			p.locals[a] = true
 		}
 	}
-	for f, there := range c.Inlets {
+	for f, there := range c.MeshTargets {
 		if delete(p.inlets, f); there {
 			p.inlets[f] = true
 		}
@@ -97,7 +98,7 @@ func (k *kernel) show() string {
 		}
 	}
 	fmt.Fprintf(&b, "mesh %s\n", deref(k.picture.mesh))
-	lines(&b, "sandbox", k.sandboxes, func(p []overlaynet.Plug) any {
+	lines(&b, "sandbox", k.sandboxes, func(p []desired.Plug) any {
 		var out []string
 		for _, x := range p {
 			out = append(out, fmt.Sprint(x.Segment.Name, x.Segment.MTU, x.Interface, x.Addrs, x.MAC))

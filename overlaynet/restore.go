@@ -4,143 +4,74 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"time"
+
+	"github.com/dhow-project/dhow/overlaynet/desired"
+	"github.com/dhow-project/dhow/overlaynet/hostport"
+	"github.com/dhow-project/dhow/runtime"
 )
 
-// restoreLimit is how long the start of a daemon waits for addresses of
-// containers of which it is not known what they had.
-const restoreLimit = 5 * time.Second
+// restoreTimeout limits how long a starting daemon waits for the addresses of
+// containers whose records have none.
+const restoreTimeout = 5 * time.Second
 
-// Restore takes over what an earlier process left: the sandboxes in have are
-// kept as they are, with their addresses, ports and traffic; everything else
-// that carries our mark is removed. It is called once, before anything else.
-// A sandbox that cannot be kept is reported, and the others go on. Of what the
-// Source does not know yet, nothing is removed.
+// Restore takes over from an earlier process. Call it once, before anything else.
+//
+// The sandboxes in have keep their addresses, ports and traffic. Everything else
+// that has our mark is removed, except for tunnels that the Source does not know
+// about yet. A sandbox that cannot be kept is reported, and the others go on.
 func (m *Manager) Restore(ctx context.Context, have []Restored) error {
-	var errs []error
-	m.keep(have)
-	defer m.keep(nil)
-	m.observe()
-	var kept []*space
-	limited, cancel := context.WithTimeout(ctx, restoreLimit)
+	kept, errs := m.reserveAll(ctx, have)
+	used := m.reg.selectNetworks((*network).used)
+	for _, n := range used {
+		errs = append(errs, m.createBridge(ctx, n, m.path.Adopt))
+	}
+	plugs := map[string][]desired.Plug{}
+	for _, s := range kept {
+		plugs[s.ID] = m.reg.plugs(s)
+		errs = append(errs, m.adopt(ctx, s, plugs[s.ID]))
+	}
+	if !m.reg.needsRules() {
+		errs = append(errs, m.path.ClearRules(ctx))
+	}
+	// This must be the first Sync. Its transaction replaces all rules of the
+	// earlier process, so a state that lacked a sandbox would cut that off.
+	errs = append(errs, errors.Join(m.path.Sync(ctx)))
+	var segments []desired.Segment
+	for _, n := range used {
+		segments = append(segments, m.reg.segment(n))
+	}
+	return errors.Join(append(errs, m.opt.Links.Sweep(ctx, segments, plugs))...)
+}
+
+// reserveAll registers the sandboxes with the addresses and ports that they had.
+func (m *Manager) reserveAll(ctx context.Context, have []Restored) (kept []*sandbox, errs []error) {
+	ctx, cancel := context.WithTimeout(ctx, restoreTimeout)
 	defer cancel()
+	var bindings []runtime.PortBinding
 	for _, r := range have {
-		s, err := m.plan(limited, r)
+		bindings = append(bindings, r.Connected.Ports...)
+	}
+	m.reg.withPorts(func(t *hostport.Table) { t.Inherit(bindings) })
+	defer m.reg.withPorts(func(t *hostport.Table) { t.Inherit(nil) })
+	m.reg.observe()
+	for _, r := range have {
+		s, err := m.reserve(ctx, r)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("restore network of %s: %w", nameOf(r.Sandbox), err))
+			errs = append(errs, fmt.Errorf("restore network of %s: %w", r.name(), err))
 			continue
 		}
 		kept = append(kept, s)
 	}
-	m.observe()
-	c, err := m.raiseAll(ctx)
-	errs = append(errs, err)
-	sandboxes := map[string][]Plug{}
-	for _, s := range kept {
-		errs = append(errs, m.adopt(ctx, s))
-		sandboxes[s.sb.ID] = m.plugsOf(s)
-	}
-	// The first Apply replaces the table of the earlier process in one
-	// transaction; connections that it tracked go on.
-	m.mu.Lock()
-	idle := len(kept) == 0 && len(m.fronts) == 0 && m.inboundLocked().Peers == nil
-	m.mu.Unlock()
-	if idle {
-		errs = append(errs, m.opt.Rules.Clear(ctx))
-	}
-	links, rules := m.flushWith(ctx, c)
-	if rules != nil {
-		m.unmake()
-	}
-	errs = append(errs, links, rules)
-	var segments []Segment
-	for _, n := range m.used() {
-		segments = append(segments, m.segmentOf(n))
-	}
-	errs = append(errs, m.opt.Links.Sweep(ctx, segments, sandboxes))
-	return errors.Join(errs...)
+	m.reg.observe() // the Source may have learned more during a wait for addresses
+	return kept, errs
 }
 
-// keep notes the host ports that containers have had until now.
-func (m *Manager) keep(have []Restored) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.kept = map[portKey]bool{}
-	for _, r := range have {
-		for _, b := range r.Connected.Ports {
-			m.kept[portKey{b.Protocol, b.HostPort}] = true
-		}
-	}
-}
-
-// raiseAll makes all networks with sandboxes, and returns their rules.
-func (m *Manager) raiseAll(ctx context.Context) (Change, error) {
-	c := Change{Segments: map[string]*Segment{}, Resolvers: map[netip.Addr]uint16{}}
-	var errs []error
-	for _, n := range m.used() {
-		n.up.Lock()
-		err := m.raise(ctx, n)
-		if n.made = err == nil; n.made {
-			rules := m.rulesOf(n)
-			c.Segments[n.key()] = rules.Segments[n.key()]
-			for a, p := range n.resolvers {
-				c.Resolvers[a] = p
-			}
-			m.mu.Lock()
-			m.arriveLocked(n)
-			m.mu.Unlock()
-		}
-		n.up.Unlock()
-		errs = append(errs, err)
-	}
-	return c, errors.Join(errs...)
-}
-
-// unmake has all networks made again by the next look: the rules do not know them.
-func (m *Manager) unmake() {
-	for _, n := range m.used() {
-		n.up.Lock()
-		n.made = false
-		n.up.Unlock()
-	}
-}
-
-// adopt makes a kept sandbox whole again.
-func (m *Manager) adopt(ctx context.Context, s *space) error {
-	netns, err := m.opt.Links.SetSandbox(ctx, s.sb.ID, m.plugsOf(s))
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	s.netns = netns
-	m.enlistLocked(s, true)
-	m.touchFrontsLocked(s)
-	m.nameLocked(s)
-	for _, j := range s.joins {
-		if j.entered { // the managers may have lost it
-			m.tellOneLocked(plainKey{s.sb.ID, j.net.def.Name})
-		}
-	}
+// adopt brings a sandbox up even if its links cannot be repaired, because its container runs.
+func (m *Manager) adopt(ctx context.Context, s *sandbox, plugs []desired.Plug) error {
+	defer m.locks.lock(s.ID)()
+	netns, err := m.opt.Links.SetSandbox(ctx, s.ID, plugs)
+	m.reg.update(s, func() { s.netns, s.phase = netns, up })
+	m.announcer.changed(s, s.endpoints...) // the managers may have dropped it
 	return err
-}
-
-// used returns the networks with sandboxes.
-func (m *Manager) used() (out []*network) {
-	for _, n := range m.all() {
-		m.mu.Lock()
-		if len(n.members) > 0 {
-			out = append(out, n)
-		}
-		m.mu.Unlock()
-	}
-	return out
-}
-
-// all also returns the networks that wait for their next sandbox.
-func (m *Manager) all() (out []*network) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, id := range sortedKeys(m.networks) {
-		out = append(out, m.networks[id])
-	}
-	return out
 }

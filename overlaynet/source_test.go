@@ -51,15 +51,6 @@ func (s *source) Network(k string) (stack.Network, bool) {
 	return stack.Network{}, false
 }
 
-func (s *source) Networks() (out []stack.Network) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, n := range s.nets {
-		out = append(out, n)
-	}
-	return out
-}
-
 func (s *source) Changed() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()

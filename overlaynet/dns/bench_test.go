@@ -7,22 +7,22 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // crowd is a network with n containers in n/perService services.
-func crowd(s *Server, n, perService int) func(i int, ready bool) overlaynet.Host {
-	s.records.setZone(overlaynet.Zone{Network: "net", Name: "net"})
-	host := func(i int, ready bool) overlaynet.Host {
+func crowd(s *Server, n, perService int) func(i int, ready bool) desired.Host {
+	s.records.setZone(desired.Zone{Network: "net", Name: "net"})
+	host := func(i int, ready bool) desired.Host {
 		k := i / perService
-		return overlaynet.Host{
+		return desired.Host{
 			Sandbox: fmt.Sprint("far", i), Network: "net", Service: fmt.Sprintf("s%d/web", k), Ready: ready,
 			Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 70, byte(i >> 8), byte(i)})},
 			Names: []string{fmt.Sprint("far-", i), fmt.Sprintf("%012x", i)}, Shared: []string{fmt.Sprint("web", k)},
 		}
 	}
 	for i := range n / perService {
-		s.SetService(overlaynet.Service{
+		s.SetService(desired.ServiceNames{
 			Network: "net", Service: fmt.Sprintf("s%d/web", i), Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 200, byte(i >> 8), byte(i)})},
 			Names: []string{fmt.Sprint("web", i), fmt.Sprintf("web%d.s%d", i, i)},
 		})
@@ -54,7 +54,7 @@ func BenchmarkSetService(b *testing.B) {
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		k := i % 1000
-		s.SetService(overlaynet.Service{
+		s.SetService(desired.ServiceNames{
 			Network: "net", Service: fmt.Sprintf("s%d/web", k), Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 201, byte(i >> 8), byte(i)})},
 			Names: []string{fmt.Sprint("web", k), fmt.Sprintf("web%d.s%d", k, k)},
 		})

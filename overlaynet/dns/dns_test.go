@@ -12,7 +12,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // fixture: web1, web2 (shared name web) and db in front; db and cache in back; lone in inner.
@@ -27,10 +27,10 @@ func fixture(t testing.TB, upstreams ...string) *Server {
 	}
 	s := New(Config{ResolvConf: conf})
 	for i, n := range []string{"front", "back", "inner"} {
-		s.records.setZone(overlaynet.Zone{Network: "id-" + n, Name: "shop_" + n, Internal: n == "inner", Gateways: []netip.Addr{netip.MustParseAddr(fmt.Sprintf("10.0.%d.1", i+1))}})
+		s.records.setZone(desired.Zone{Network: "id-" + n, Name: "shop_" + n, Internal: n == "inner", Gateways: []netip.Addr{netip.MustParseAddr(fmt.Sprintf("10.0.%d.1", i+1))}})
 	}
 	host := func(id, network, shared string, addrs ...string) {
-		h := overlaynet.Host{Sandbox: id, Network: "id-" + network, Names: []string{"shop-" + id + "-1", id + "abc"}}
+		h := desired.Host{Sandbox: id, Network: "id-" + network, Names: []string{"shop-" + id + "-1", id + "abc"}}
 		if shared != "" {
 			h.Shared = []string{shared}
 		}
@@ -126,7 +126,7 @@ func TestViews(t *testing.T) {
 			t.Errorf("%s asks %s %s: got %q, want %q", c.from, dns.TypeToString[c.kind], c.name, got, c.want)
 		}
 	}
-	s.SetHost(overlaynet.Host{Sandbox: "web2", Network: "id-front", Addrs: []netip.Addr{netip.MustParseAddr("10.0.1.3")}, Names: []string{"shop-web2-1"}, Shared: []string{"web"}, Ready: true})
+	s.SetHost(desired.Host{Sandbox: "web2", Network: "id-front", Addrs: []netip.Addr{netip.MustParseAddr("10.0.1.3")}, Names: []string{"shop-web2-1"}, Shared: []string{"web"}, Ready: true})
 	if got := lookup(t, s, "10.0.1.4", "web", dns.TypeA); got != "NOERROR 10.0.1.3" {
 		t.Errorf("only the ready one: %q", got)
 	}
@@ -194,7 +194,7 @@ func TestForwarding(t *testing.T) {
 	if got := lookup(t, s, "10.0.1.2", "example.com", dns.TypeA); got != "NOERROR 192.0.2.0 192.0.2.1" {
 		t.Errorf("second server: %q", got)
 	}
-	s.SetHost(overlaynet.Host{Sandbox: "own", Network: "id-front", Addrs: []netip.Addr{netip.MustParseAddr("10.0.1.9")}, DNS: []string{upstreamServer(t, 1)}})
+	s.SetHost(desired.Host{Sandbox: "own", Network: "id-front", Addrs: []netip.Addr{netip.MustParseAddr("10.0.1.9")}, DNS: []string{upstreamServer(t, 1)}})
 	if got := lookup(t, s, "10.0.1.9", "example.com", dns.TypeA); got != "NOERROR 192.0.2.0" {
 		t.Errorf("the container's own server: %q", got)
 	}
@@ -209,12 +209,12 @@ func TestServeUDPAndTCP(t *testing.T) {
 	s := fixture(t, upstreamServer(t, 100))
 	defer s.Close()
 	self := netip.MustParseAddr("127.0.0.1")
-	ports, err := s.SetZone(overlaynet.Zone{Network: "lo", Name: "lo", Gateways: []netip.Addr{self}})
+	ports, err := s.SetZone(desired.Zone{Network: "lo", Name: "lo", Gateways: []netip.Addr{self}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range 100 {
-		h := overlaynet.Host{Sandbox: fmt.Sprint("m", i), Network: "lo", Shared: []string{"many"}, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 9, 0, byte(i)})}}
+		h := desired.Host{Sandbox: fmt.Sprint("m", i), Network: "lo", Shared: []string{"many"}, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 9, 0, byte(i)})}}
 		if i == 0 {
 			h.Addrs = append(h.Addrs, self)
 		}

@@ -1,6 +1,6 @@
 // Package dns answers containers' questions.
 //
-// It fits overlaynet.Names: one resolver on the gateway address of every
+// It fits datapath.Names: one resolver on the gateway address of every
 // network, over UDP and TCP. Who asks is known by the source address, and
 // sees the names of its own networks only:
 //

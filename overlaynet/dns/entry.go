@@ -6,12 +6,12 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // host is one container in one network. It is never changed, but for box.
 type host struct {
-	overlaynet.Host
+	desired.Host
 	zone *zone
 	box  *box
 }
@@ -19,7 +19,7 @@ type host struct {
 // service is one service in one network, with the containers that belong to
 // it. It is never changed: another content is another service.
 type service struct {
-	overlaynet.Service
+	desired.ServiceNames
 	known bool // by itself, not through its containers only
 	hosts []*host
 }
@@ -54,7 +54,7 @@ type addrs struct{ v4, v6 []netip.Addr }
 func (e *entry) meaning() []group {
 	e.once.Do(func() {
 		for _, s := range e.services {
-			g := group{service: s.Service.Service, single: s.Single, many: true}
+			g := group{service: s.Service, single: s.Single, many: true}
 			g.tasks, g.ready = serving(s.hosts)
 			if g.addrs = g.tasks; len(s.Addrs) > 0 {
 				g.addrs = families(s.Addrs)
@@ -97,7 +97,7 @@ func (e *entry) sharing() {
 }
 
 func (e *entry) serves(name string) bool {
-	return slices.ContainsFunc(e.services, func(s *service) bool { return s.Service.Service == name })
+	return slices.ContainsFunc(e.services, func(s *service) bool { return s.Service == name })
 }
 
 func (e *entry) empty() bool { return len(e.own)+len(e.shared)+len(e.services) == 0 }

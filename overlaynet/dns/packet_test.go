@@ -13,7 +13,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // served is a fixture that answers 127.0.0.1 over real sockets; it returns
@@ -22,12 +22,12 @@ func served(t testing.TB, replicas int, upstreams ...string) (*Server, string) {
 	s := fixture(t, upstreams...)
 	t.Cleanup(func() { s.Close() })
 	self := netip.MustParseAddr("127.0.0.1")
-	ports, err := s.SetZone(overlaynet.Zone{Network: "lo", Name: "lo", Gateways: []netip.Addr{self}})
+	ports, err := s.SetZone(desired.Zone{Network: "lo", Name: "lo", Gateways: []netip.Addr{self}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range replicas {
-		h := overlaynet.Host{Sandbox: fmt.Sprint("m", i), Network: "lo", Names: []string{fmt.Sprint("many-", i)}, Shared: []string{"many"}, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 9, byte(i >> 8), byte(i)})}}
+		h := desired.Host{Sandbox: fmt.Sprint("m", i), Network: "lo", Names: []string{fmt.Sprint("many-", i)}, Shared: []string{"many"}, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 9, byte(i >> 8), byte(i)})}}
 		if i == 0 {
 			h.Addrs = append(h.Addrs, self)
 		}
@@ -73,7 +73,7 @@ func TestNothingIsRememberedForLong(t *testing.T) {
 			}
 		}
 	}
-	s.SetHost(overlaynet.Host{Sandbox: "s", Network: "lo", Shared: []string{"soon"}, Addrs: []netip.Addr{netip.MustParseAddr("10.9.9.9")}})
+	s.SetHost(desired.Host{Sandbox: "s", Network: "lo", Shared: []string{"soon"}, Addrs: []netip.Addr{netip.MustParseAddr("10.9.9.9")}})
 	if m, _, err := new(dns.Client).Exchange(newQuestion("soon.", dns.TypeA), addr); err != nil || len(m.Answer) != 1 {
 		t.Errorf("there now: %v, %v", m, err)
 	}
@@ -137,8 +137,8 @@ func failing(t testing.TB, code int) string {
 func TestOwnServers(t *testing.T) {
 	for _, internal := range []bool{false, true} {
 		z := &zone{}
-		z.now.Store(&overlaynet.Zone{Gateways: []netip.Addr{netip.MustParseAddr("10.0.1.1")}, Subnets: []netip.Prefix{netip.MustParsePrefix("10.0.1.0/24")}, Internal: internal})
-		h := &host{Host: overlaynet.Host{DNS: []string{"127.0.0.1", "::1", "10.0.1.8", "9.9.9.9", "10.0.1.1"}, NetNS: "/run/ns"}, zone: z}
+		z.now.Store(&desired.Zone{Gateways: []netip.Addr{netip.MustParseAddr("10.0.1.1")}, Subnets: []netip.Prefix{netip.MustParsePrefix("10.0.1.0/24")}, Internal: internal})
+		h := &host{Host: desired.Host{DNS: []string{"127.0.0.1", "::1", "10.0.1.8", "9.9.9.9", "10.0.1.1"}, NetNS: "/run/ns"}, zone: z}
 		want := []string{"127.0.0.1:53 /run/ns", "[::1]:53 /run/ns", "10.0.1.8:53 /run/ns"}
 		if !internal {
 			want = append(want, "9.9.9.9:53", "10.0.1.1:53")

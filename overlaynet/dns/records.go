@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // table is a map that is read without waiting for those who write.
@@ -30,7 +30,7 @@ func (t *table[K, V]) size() (n int) {
 
 // zone is one network's names.
 type zone struct {
-	now     atomic.Pointer[overlaynet.Zone]
+	now     atomic.Pointer[desired.Zone]
 	names   table[string, *entry]       // lower case, no final dot
 	addrs   table[netip.Addr, *host]    // whose address
 	virtual table[netip.Addr, *service] // whose virtual one
@@ -63,7 +63,7 @@ func newRecords() *records {
 
 func fold(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }
 
-func (r *records) setZone(z overlaynet.Zone) {
+func (r *records) setZone(z desired.Zone) {
 	x := r.zones[z.Network]
 	if x == nil {
 		x = &zone{hosts: map[string]*host{}, members: map[string]*service{}}
@@ -83,7 +83,7 @@ func (r *records) removeZone(network string) {
 	delete(r.zones, network)
 }
 
-func (r *records) setHost(h overlaynet.Host) {
+func (r *records) setHost(h desired.Host) {
 	if z := r.zones[h.Network]; z != nil {
 		r.replace(z, z.hosts[h.Sandbox], &host{Host: h, zone: z})
 	}
@@ -98,7 +98,7 @@ func (r *records) removeHost(sandbox, network string) {
 // replace puts next in the place of old; either may be nil. What both have in
 // common is never missing in between.
 func (r *records) replace(z *zone, old, next *host) {
-	var was, is overlaynet.Host
+	var was, is desired.Host
 	if old != nil {
 		was = old.Host
 	}
@@ -144,6 +144,7 @@ func (r *records) enter(h *host) {
 	}
 	list := slices.DeleteFunc(slices.Clone(h.box.list()), func(x *host) bool { return x.zone == h.zone })
 	list = append(list, h)
+	slices.SortStableFunc(list, func(a, b *host) int { return a.Rank - b.Rank })
 	h.box.hosts.Store(&list)
 	for _, a := range h.Addrs {
 		r.of.set(a, append(slices.Clip(r.of.get(a)), h))
@@ -181,7 +182,7 @@ func (z *zone) join(name string, old, next *host) {
 	if name == "" || old == nil && next == nil {
 		return
 	}
-	x := service{Service: overlaynet.Service{Service: name}}
+	x := service{ServiceNames: desired.ServiceNames{Service: name}}
 	if cur := z.members[name]; cur != nil {
 		x = *cur
 	}
@@ -191,16 +192,16 @@ func (z *zone) join(name string, old, next *host) {
 
 // setService replaces what is known of a service.
 func (z *zone) setService(x service) {
-	old, next := z.members[x.Service.Service], &x
+	old, next := z.members[x.Service], &x
 	if !x.known && len(x.hosts) == 0 {
 		next = nil
-		delete(z.members, x.Service.Service)
+		delete(z.members, x.Service)
 	} else {
-		z.members[x.Service.Service] = next
+		z.members[x.Service] = next
 	}
-	var was overlaynet.Service
+	var was desired.ServiceNames
 	if old != nil {
-		was = old.Service
+		was = old.ServiceNames
 	}
 	for _, a := range x.Addrs {
 		z.virtual.set(a, next)

@@ -6,7 +6,8 @@ import (
 	"net/netip"
 	"sync"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/datapath"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // Config of New.
@@ -30,7 +31,7 @@ type Server struct {
 	closed   sync.WaitGroup
 }
 
-var _ overlaynet.Names = (*Server)(nil)
+var _ datapath.Names = (*Server)(nil)
 
 // New returns a resolver without networks.
 func New(c Config) *Server {
@@ -48,7 +49,7 @@ func New(c Config) *Server {
 
 // SetZone serves the network's gateway addresses: on port 53, or on another
 // when that is taken. A zone that exists keeps its names.
-func (s *Server) SetZone(z overlaynet.Zone) (map[netip.Addr]uint16, error) {
+func (s *Server) SetZone(z desired.Zone) (map[netip.Addr]uint16, error) {
 	z.Forward = foldDomains(z.Forward)
 	s.mu.Lock()
 	s.records.setZone(z)
@@ -87,7 +88,7 @@ func (s *Server) RemoveZone(network string) {
 
 // SetHost adds or replaces one container's names in one network, whose zone is
 // there already.
-func (s *Server) SetHost(h overlaynet.Host) {
+func (s *Server) SetHost(h desired.Host) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.records.setHost(h)

@@ -1,13 +1,13 @@
 package dns
 
-import "github.com/dhow-project/dhow/overlaynet"
+import "github.com/dhow-project/dhow/overlaynet/desired"
 
 // SetService adds or replaces what is known of a service in a network.
-func (s *Server) SetService(x overlaynet.Service) {
+func (s *Server) SetService(x desired.ServiceNames) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if z := s.records.zones[x.Network]; z != nil {
-		next := service{Service: x, known: true}
+		next := service{ServiceNames: x, known: true}
 		if old := z.members[x.Service]; old != nil {
 			next.hosts = old.hosts
 		}
@@ -23,5 +23,5 @@ func (s *Server) RemoveService(network, name string) {
 	if z == nil || z.members[name] == nil {
 		return
 	}
-	z.setService(service{Service: overlaynet.Service{Network: network, Service: name}, hosts: z.members[name].hosts})
+	z.setService(service{ServiceNames: desired.ServiceNames{Network: network, Service: name}, hosts: z.members[name].hosts})
 }

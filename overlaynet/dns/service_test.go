@@ -8,7 +8,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // where tests of services write what a resolver knows.
@@ -18,7 +18,7 @@ type book struct {
 }
 
 func (b book) zone(name, gateway string) {
-	b.records.setZone(overlaynet.Zone{Network: name, Name: name, Gateways: []netip.Addr{netip.MustParseAddr(gateway)}})
+	b.records.setZone(desired.Zone{Network: name, Name: name, Gateways: []netip.Addr{netip.MustParseAddr(gateway)}})
 }
 
 func addrList(text string) (out []netip.Addr) {
@@ -33,18 +33,18 @@ func addrList(text string) (out []netip.Addr) {
 func (b book) task(network, id, addrs string, shared ...string) {
 	id, down := strings.CutSuffix(id, "!")
 	name, _, _ := strings.Cut(id, ".")
-	b.SetHost(overlaynet.Host{
+	b.SetHost(desired.Host{
 		Sandbox: id, Network: network, Service: name, Addrs: addrList(addrs), Shared: shared, Ready: !down,
 		Names: []string{strings.NewReplacer("/", "-", ".", "-").Replace(id)},
 	})
 }
 
 func (b book) plain(network, name, addrs string, shared ...string) {
-	b.SetHost(overlaynet.Host{Sandbox: name, Network: network, Names: []string{name}, Addrs: addrList(addrs), Shared: shared, Ready: true})
+	b.SetHost(desired.Host{Sandbox: name, Network: network, Names: []string{name}, Addrs: addrList(addrs), Shared: shared, Ready: true})
 }
 
 func (b book) service(network, name, addrs string, names ...string) {
-	b.SetService(overlaynet.Service{Network: network, Service: name, Addrs: addrList(addrs), Names: names})
+	b.SetService(desired.ServiceNames{Network: network, Service: name, Addrs: addrList(addrs), Names: names})
 }
 
 // want checks lines of "ASKER TYPE NAME: ANSWER".
@@ -183,7 +183,7 @@ func TestNamesThatLookAlike(t *testing.T) {
 	b.zone("net", "10.1.0.1")
 	b.service("net", "shop/db", "10.2.0.1", "db")
 	b.service("net", "shop/tasks", "10.2.0.2", "tasks", "tasks.db")
-	b.SetHost(overlaynet.Host{Sandbox: "x", Network: "net", Service: "shop/db", Names: []string{"db"}, Addrs: addrList("10.1.0.2"), Ready: true})
+	b.SetHost(desired.Host{Sandbox: "x", Network: "net", Service: "shop/db", Names: []string{"db"}, Addrs: addrList("10.1.0.2"), Ready: true})
 	b.want(`
 		10.1.0.2 A db: NOERROR 10.2.0.1
 		10.1.0.2 A tasks: NOERROR 10.2.0.2
@@ -197,7 +197,7 @@ func TestNamesThatLookAlike(t *testing.T) {
 func TestSingleCallsItselfByItsOwnAddress(t *testing.T) {
 	b := book{t, fixture(t)}
 	b.zone("net", "10.1.0.1")
-	b.SetService(overlaynet.Service{Network: "net", Service: "shop/kafka", Addrs: addrList("10.2.0.1 fd02::1"), Names: []string{"kafka"}, Single: true})
+	b.SetService(desired.ServiceNames{Network: "net", Service: "shop/kafka", Addrs: addrList("10.2.0.1 fd02::1"), Names: []string{"kafka"}, Single: true})
 	b.task("net", "shop/kafka.1!", "10.1.0.2 fd01::2")
 	b.task("net", "shop/web.1", "10.1.0.3")
 	b.want(`
@@ -214,7 +214,7 @@ func TestSingleCallsItselfByItsOwnAddress(t *testing.T) {
 func TestRemoteHostsDoNotAsk(t *testing.T) {
 	b := book{t, fixture(t)}
 	b.zone("net", "10.1.0.1")
-	far := overlaynet.Host{Sandbox: "far", Network: "net", Names: []string{"far"}, Addrs: addrList("10.1.0.2"), Remote: true, Ready: true}
+	far := desired.Host{Sandbox: "far", Network: "net", Names: []string{"far"}, Addrs: addrList("10.1.0.2"), Remote: true, Ready: true}
 	b.SetHost(far)
 	b.plain("net", "near", "10.1.0.3")
 	b.want(`

@@ -16,7 +16,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // rawServer answers each packet with those that answer returns.
@@ -65,7 +65,7 @@ func TestForwardedDomains(t *testing.T) {
 	node, net, deep, inner := rawServer(t, saying("192.0.2.2")), rawServer(t, saying("192.0.2.3")), rawServer(t, saying("192.0.2.4")), rawServer(t, saying("192.0.2.5"))
 	b := book{t, New(Config{ResolvConf: conf, Forward: map[string][]string{"Corp.example.": {node}, "lan": {node}, "deep.corp.example": {node}}})}
 	zone := func(name, gateway string, internal bool, forward map[string][]string) {
-		if _, err := b.SetZone(overlaynet.Zone{Network: name, Name: name, Internal: internal, Forward: forward}); err != nil {
+		if _, err := b.SetZone(desired.Zone{Network: name, Name: name, Internal: internal, Forward: forward}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -76,7 +76,7 @@ func TestForwardedDomains(t *testing.T) {
 	b.plain("net", "b", "10.2.0.2")
 	b.plain("inner", "c", "10.3.0.2")
 	b.plain("net", "web", "10.2.0.3", "web.corp.example")
-	b.SetHost(overlaynet.Host{Sandbox: "own", Network: "plain", Addrs: addrList("10.1.0.3"), DNS: []string{inner}})
+	b.SetHost(desired.Host{Sandbox: "own", Network: "plain", Addrs: addrList("10.1.0.3"), DNS: []string{inner}})
 	b.want(`
 		10.1.0.2 A example: NXDOMAIN
 		10.1.0.2 A notcorp.example: NOERROR 192.0.2.1
@@ -176,7 +176,7 @@ func TestOneAskerCannotTakeAllPlaces(t *testing.T) {
 	truth := saying("192.0.2.1")
 	slow := rawServer(t, func(q []byte) [][]byte { <-release; return truth(q) })
 	s := fixture(t, rawServer(t, truth))
-	s.SetHost(overlaynet.Host{Sandbox: "greedy", Network: "id-front", Addrs: addrList("10.0.1.9"), DNS: []string{slow}})
+	s.SetHost(desired.Host{Sandbox: "greedy", Network: "id-front", Addrs: addrList("10.0.1.9"), DNS: []string{slow}})
 	done := make(chan []byte, askOne+1)
 	for i := range askOne + 1 {
 		b, _ := newQuestion(fmt.Sprintf("n%d.example", i), dns.TypeA).Pack()
@@ -235,9 +235,9 @@ func TestWhatIsRefused(t *testing.T) {
 func TestBigService(t *testing.T) {
 	s, addr := served(t, 1)
 	const tasks = 500
-	s.SetService(overlaynet.Service{Network: "lo", Service: "shop/big", Names: []string{"big"}})
+	s.SetService(desired.ServiceNames{Network: "lo", Service: "shop/big", Names: []string{"big"}})
 	for i := range tasks {
-		s.SetHost(overlaynet.Host{Sandbox: fmt.Sprint("big", i), Network: "lo", Service: "shop/big", Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 8, byte(i >> 8), byte(i)})}, Ready: true})
+		s.SetHost(desired.Host{Sandbox: fmt.Sprint("big", i), Network: "lo", Service: "shop/big", Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 8, byte(i >> 8), byte(i)})}, Ready: true})
 	}
 	q := newQuestion("big", dns.TypeA)
 	seen := map[string]bool{}

@@ -105,7 +105,7 @@ func (a asker) reverse(addr netip.Addr) (string, bool) {
 			return fold(x.Names[0]) + "." + h.zone.suffix(), true
 		}
 		if s := h.zone.virtual.get(addr); s != nil {
-			return fold(bare(s.Service.Service)) + "." + h.zone.suffix(), true
+			return fold(bare(s.Service)) + "." + h.zone.suffix(), true
 		}
 	}
 	return "", false

@@ -6,23 +6,23 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // Turns begin elsewhere on each node, and on one node in each pool: if one
 // connection comes through each, no backend has all.
 func TestTurnsBeginEverywhere(t *testing.T) {
-	pool := func(first byte) (out []overlaynet.Backend) {
+	pool := func(first byte) (out []desired.Backend) {
 		for i := range byte(3) {
-			out = append(out, overlaynet.Backend{Addr: netip.AddrFrom4([4]byte{10, 1, 0, first + i})})
+			out = append(out, desired.Backend{Addr: netip.AddrFrom4([4]byte{10, 1, 0, first + i})})
 		}
 		return out
 	}
-	for what, begin := range map[string]func(i int) (in, out []overlaynet.Backend){
-		"on 90 nodes": func(i int) (in, out []overlaynet.Backend) {
+	for what, begin := range map[string]func(i int) (in, out []desired.Backend){
+		"on 90 nodes": func(i int) (in, out []desired.Backend) {
 			return pool(1), (&batch{host: fmt.Sprint("node", i)}).begin(pool(1))
 		},
-		"of 90 pools": func(i int) (in, out []overlaynet.Backend) {
+		"of 90 pools": func(i int) (in, out []desired.Backend) {
 			return pool(byte(i)), (&batch{host: "node"}).begin(pool(byte(i)))
 		},
 	} {
@@ -30,7 +30,7 @@ func TestTurnsBeginEverywhere(t *testing.T) {
 		for i := range 90 {
 			in, out := begin(i)
 			count[slices.Index(in, out[0])]++
-			slices.SortFunc(out, func(a, b overlaynet.Backend) int { return a.Addr.Compare(b.Addr) })
+			slices.SortFunc(out, func(a, b desired.Backend) int { return a.Addr.Compare(b.Addr) })
 			if !slices.Equal(in, out) {
 				t.Fatalf("%s: got %v of %v", what, out, in)
 			}

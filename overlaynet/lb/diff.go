@@ -10,12 +10,13 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/datapath"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // change adds what turns m into m with the change. It looks at nothing that
 // the change does not name.
-func (b *batch) change(m model, c overlaynet.Change) {
+func (b *batch) change(m model, c datapath.Change) {
 	for id, next := range c.Segments {
 		old, there := m.segments[id]
 		if there && next != nil && sameSegment(old, *next) {
@@ -32,7 +33,7 @@ func (b *batch) change(m model, c overlaynet.Change) {
 		b.virtual(v.Addr, m.place(v), m.placeAfter(v, c))
 	}
 	for f, to := range c.Frontends {
-		next := overlaynet.Pool{Backends: to, Sticky: c.Sticky[f]}
+		next := desired.Pool{Backends: to, Sticky: c.Sticky[f]}
 		b.frontend(f, m.frontends[f], next)
 	}
 	for a, p := range c.Resolvers {
@@ -40,12 +41,12 @@ func (b *batch) change(m model, c overlaynet.Change) {
 			b.resolver(a, old, p)
 		}
 	}
-	for a, here := range c.Locals {
+	for a, here := range c.Hairpins {
 		if m.locals[a] != here {
 			b.local(a, edit(here))
 		}
 	}
-	for f, on := range c.Inlets {
+	for f, on := range c.MeshTargets {
 		if m.inlets[f] != on {
 			b.inlet(f, edit(on))
 		}
@@ -58,8 +59,8 @@ func (b *batch) change(m model, c overlaynet.Change) {
 
 // touched are the virtual addresses that the change names, and those of
 // networks whose bridge comes, goes or gets another name.
-func (m model) touched(c overlaynet.Change) map[overlaynet.Virtual]bool {
-	out := make(map[overlaynet.Virtual]bool, len(c.Virtuals))
+func (m model) touched(c datapath.Change) map[datapath.Virtual]bool {
+	out := make(map[datapath.Virtual]bool, len(c.Virtuals))
 	for v := range c.Virtuals {
 		out[v] = true
 	}
@@ -68,18 +69,18 @@ func (m model) touched(c overlaynet.Change) map[overlaynet.Virtual]bool {
 			continue
 		}
 		for a := range m.virtuals[id] {
-			out[overlaynet.Virtual{Network: id, Addr: a}] = true
+			out[datapath.Virtual{Network: id, Addr: a}] = true
 		}
 	}
 	return out
 }
 
-func sameSegment(a, b overlaynet.Segment) bool {
+func sameSegment(a, b desired.Segment) bool {
 	return a.Bridge == b.Bridge && a.Internal == b.Internal && a.Masquerade == b.Masquerade &&
 		a.Separate == b.Separate && slices.Equal(a.Gateways, b.Gateways) && slices.Equal(a.Virtual, b.Virtual)
 }
 
-func (b *batch) segment(s overlaynet.Segment, do edit) {
+func (b *batch) segment(s desired.Segment, do edit) {
 	name := ifname(s.Bridge)
 	b.edit(b.bridges(), do, nftables.SetElement{Key: name})
 	if s.Internal {
@@ -129,7 +130,7 @@ func ifname(s string) []byte {
 // virtual moves a service's address from one place to another.
 func (b *batch) virtual(a netip.Addr, old, next place) {
 	if old.bridge != "" && old.bridge != next.bridge {
-		b.poolChain(b.chainOfVirtual(old.bridge, a), a, old.pool, overlaynet.Pool{})
+		b.poolChain(b.chainOfVirtual(old.bridge, a), a, old.pool, desired.Pool{})
 		b.virtualElement(a, old, goes)
 		old = place{}
 	}
@@ -163,7 +164,7 @@ func (b *batch) chainOfVirtual(bridge string, a netip.Addr) *nftables.Chain {
 func dotted(a netip.Addr) string { return strings.ReplaceAll(a.String(), ":", ".") }
 
 // frontend makes a published port lead to its pool. An empty one is not published.
-func (b *batch) frontend(f overlaynet.Frontend, old, next overlaynet.Pool) {
+func (b *batch) frontend(f desired.Frontend, old, next desired.Pool) {
 	b.poolChain(b.chainOf(f), f.Addr, old, next)
 	if had, has := len(old.Backends) > 0, len(next.Backends) > 0; had != has {
 		b.element(f, &expr.Verdict{Kind: expr.VerdictGoto, Chain: b.chainOf(f).Name}, edit(has))
@@ -187,25 +188,25 @@ func (b *batch) mapFor(a netip.Addr) *nftables.Set {
 	return either(a, b.host4, b.host6)
 }
 
-func (b *batch) element(f overlaynet.Frontend, v *expr.Verdict, do edit) {
+func (b *batch) element(f desired.Frontend, v *expr.Verdict, do edit) {
 	b.edit(b.mapFor(f.Addr), do, nftables.SetElement{Key: key(f.Addr, f.Protocol, f.Port), VerdictData: v})
 }
 
-func (b *batch) chainOf(f overlaynet.Frontend) *nftables.Chain {
+func (b *batch) chainOf(f desired.Frontend) *nftables.Chain {
 	return &nftables.Chain{Table: b.t, Name: fmt.Sprintf("%s_%s_%d", f.Protocol, dotted(f.Addr), f.Port)}
 }
 
 // resolver keeps port 53 of a gateway for the resolver, also when a container
 // publishes port 53 on every address; redirected when it listens elsewhere.
 func (b *batch) resolver(a netip.Addr, old, next uint16) {
-	redirect := func(port uint16) (p overlaynet.Pool) {
+	redirect := func(port uint16) (p desired.Pool) {
 		if port != 0 && port != 53 {
-			p.Backends = []overlaynet.Backend{{Addr: a, Port: port}}
+			p.Backends = []desired.Backend{{Addr: a, Port: port}}
 		}
 		return p
 	}
 	for _, proto := range []string{"udp", "tcp"} {
-		f := overlaynet.Frontend{Protocol: proto, Addr: a, Port: 53}
+		f := desired.Frontend{Protocol: proto, Addr: a, Port: 53}
 		b.poolChain(b.chainOf(f), a, redirect(old), redirect(next))
 		verdict := func(port uint16) *expr.Verdict {
 			if port == 53 {

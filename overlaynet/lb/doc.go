@@ -1,7 +1,7 @@
 // Package lb is the node's packet filter: isolation between networks,
 // masquerade, published ports and their balancing, in one nftables table.
 //
-// It fits overlaynet.Rules and overlaynet.Ports. The table (inet, named by the
+// It fits overlaynet.Rules and hostport.Reserver. The table (inet, named by the
 // mark) holds a fixed skeleton of rules that look things up in sets and maps;
 // a change adds and removes elements, and one small chain per published port,
 // in one transaction, so that it costs with the change and is seen whole or

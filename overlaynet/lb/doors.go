@@ -11,7 +11,7 @@ import (
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/xt"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // What other nodes send arrives at the host itself, and a closed input chain of
@@ -19,7 +19,7 @@ import (
 // owner's to say, so nothing is done but to tell.
 
 // doorWarnings says where packets of other nodes may be stopped.
-func doorWarnings(c *nftables.Conn, chains []*nftables.Chain, in overlaynet.Inbound) (out []string, err error) {
+func doorWarnings(c *nftables.Conn, chains []*nftables.Chain, in desired.Inbound) (out []string, err error) {
 	peers := peersOf(in)
 	if in.Port == 0 || len(peers) == 0 {
 		return nil, nil
@@ -41,7 +41,7 @@ func doorWarnings(c *nftables.Conn, chains []*nftables.Chain, in overlaynet.Inbo
 	return out, nil
 }
 
-func peersOf(in overlaynet.Inbound) (out []netip.Addr) {
+func peersOf(in desired.Inbound) (out []netip.Addr) {
 	for a, is := range in.Peers {
 		if is {
 			out = append(out, a)

@@ -7,7 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/datapath"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
 
@@ -64,7 +65,7 @@ func TestForgedConnectionsLeadNowhere(t *testing.T) {
 	for _, b := range []box{in, inMate} {
 		nettest.Run(t, "nsenter", "--net="+b.path, "sh", "-c", "ip route add default via 10.9.0.1; ip -6 route add default via fd09::1")
 	}
-	l.apply(overlaynet.Change{Inbound: &overlaynet.Inbound{Port: 4789, Peers: map[netip.Addr]bool{netip.MustParseAddr("192.0.2.7"): true}}})
+	l.apply(datapath.Change{Inbound: &desired.Inbound{Port: 4789, Peers: map[netip.Addr]bool{netip.MustParseAddr("192.0.2.7"): true}}})
 	for _, network := range []string{"udp4", "udp6"} {
 		nettest.Serve(t, victim.path, "victim", network, ":5000")
 		nettest.Serve(t, in.path, "inner", network, ":5002")
@@ -118,9 +119,9 @@ func TestPublishedPortsAnswerNoForgedSenders(t *testing.T) {
 	l := newVIPLab(t)
 	evil, mate, victim := l.run(1, 2), l.run(1, 3), l.run(2, 2)
 	nodes := map[netip.Addr]bool{netip.MustParseAddr("192.0.2.9"): true, netip.MustParseAddr("2001:db8::9"): true}
-	l.apply(overlaynet.Change{
-		Inbound: &overlaynet.Inbound{Port: 4789, Peers: nodes},
-		Frontends: map[overlaynet.Frontend][]overlaynet.Backend{
+	l.apply(datapath.Change{
+		Inbound: &desired.Inbound{Port: 4789, Peers: nodes},
+		Frontends: map[desired.Frontend][]desired.Backend{
 			front("udp", "0.0.0.0:8080"): {{Addr: mate.v4, Port: 80}}, front("udp", "[::]:8080"): {{Addr: mate.v6, Port: 80}}},
 	})
 	for _, to := range []string{"192.0.2.1:8080", "[2001:db8::1]:8080"} {

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 const (
@@ -80,7 +80,7 @@ func (r *reservation) forwardTCP(ctx context.Context, in *net.TCPConn) {
 
 type udpClient struct {
 	conn *net.UDPConn
-	to   overlaynet.Backend
+	to   desired.Backend
 }
 
 // serveUDP forwards datagrams until the socket is closed; each client has a
@@ -142,7 +142,7 @@ func (r *reservation) serveUDP(pc *net.UDPConn) {
 }
 
 // dial connects to a backend; to one of another node by the mesh.
-func dial(ctx context.Context, network string, to overlaynet.Backend) (net.Conn, error) {
+func dial(ctx context.Context, network string, to desired.Backend) (net.Conn, error) {
 	d := net.Dialer{Timeout: dialTime}
 	if to.Remote {
 		d.Control = throughMesh

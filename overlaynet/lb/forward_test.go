@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
 
 // echo is a backend on 127.0.0.1 that counts who is there.
 type echo struct {
-	to overlaynet.Backend
+	to desired.Backend
 
 	mu        sync.Mutex
 	now, most int // guarded by mu: connections
@@ -37,7 +37,7 @@ func newEcho(t *testing.T) *echo {
 		_, _ = io.Copy(c, c)
 		e.count(-1)
 	})
-	e.to = overlaynet.Backend{Addr: netip.MustParseAddr("127.0.0.1"), Port: uint16(at.(*net.TCPAddr).Port)}
+	e.to = desired.Backend{Addr: netip.MustParseAddr("127.0.0.1"), Port: uint16(at.(*net.TCPAddr).Port)}
 	pc, err := net.ListenPacket("udp", at.String())
 	if err != nil {
 		t.Fatal(err)
@@ -61,11 +61,11 @@ func newEcho(t *testing.T) *echo {
 func reserved(t *testing.T, e *echo, proto string, most int) (*reservation, string) {
 	t.Helper()
 	p := &Ports{log: slog.New(slog.DiscardHandler), most: most}
-	held, err := p.Reserve(overlaynet.Frontend{Protocol: proto, Addr: e.to.Addr})
+	held, err := p.Reserve(desired.Frontend{Protocol: proto, Addr: e.to.Addr})
 	if err != nil {
 		t.Fatal(err)
 	}
-	held.Forward([]overlaynet.Backend{e.to})
+	held.Forward([]desired.Backend{e.to})
 	r := held.(*reservation)
 	switch s := r.closer.(type) {
 	case net.Listener:

@@ -9,18 +9,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // named answers each datagram with its name and with where it came from.
-func named(t *testing.T, name string) overlaynet.Backend {
+func named(t *testing.T, name string) desired.Backend {
 	t.Helper()
 	b, _ := namedAt(t, name, "127.0.0.1:0")
 	return b
 }
 
 // namedAt is named at an address; end ends it.
-func namedAt(t *testing.T, name, at string) (_ overlaynet.Backend, end func()) {
+func namedAt(t *testing.T, name, at string) (_ desired.Backend, end func()) {
 	t.Helper()
 	pc, err := net.ListenPacket("udp", at)
 	if err != nil {
@@ -39,7 +39,7 @@ func namedAt(t *testing.T, name, at string) (_ overlaynet.Backend, end func()) {
 			_, _ = pc.WriteTo([]byte(name+" "+from.String()), from)
 		}
 	}()
-	return overlaynet.Backend{Addr: netip.MustParseAddr("127.0.0.1"), Port: uint16(pc.LocalAddr().(*net.UDPAddr).Port)}, end
+	return desired.Backend{Addr: netip.MustParseAddr("127.0.0.1"), Port: uint16(pc.LocalAddr().(*net.UDPAddr).Port)}, end
 }
 
 // answer is the next that comes; "": nothing does in time.
@@ -97,9 +97,9 @@ func TestForwardedDatagramsFollowTheBackends(t *testing.T) {
 	want("one")
 	for range 100 {
 		for _, x := range []struct {
-			to   []overlaynet.Backend
+			to   []desired.Backend
 			name string
-		}{{[]overlaynet.Backend{one, two}, "one"}, {[]overlaynet.Backend{two}, "two"}, {[]overlaynet.Backend{one}, "one"}} {
+		}{{[]desired.Backend{one, two}, "one"}, {[]desired.Backend{two}, "two"}, {[]desired.Backend{one}, "one"}} {
 			r.Forward(x.to)
 			for range 3 {
 				ask(t, c)
@@ -157,7 +157,7 @@ func TestForwardedDatagramsOfManyClients(t *testing.T) {
 	if got, _ := answer(t, last, 100*time.Millisecond); got != "" {
 		t.Errorf("one too many: answer of %q", got)
 	}
-	r.Forward([]overlaynet.Backend{two})
+	r.Forward([]desired.Backend{two})
 	ask(t, first)
 	if got, _ := answer(t, first, 10*time.Second); got != "two" {
 		t.Errorf("answer of %q", got)

@@ -11,12 +11,12 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // holder names the process that has f's port: "process nginx (pid 812)"; ""
 // when none can be found.
-func holder(f overlaynet.Frontend) string {
+func holder(f desired.Frontend) string {
 	inodes := map[string]bool{}
 	for _, s := range socketsOn(f) {
 		inodes["socket:["+s.inode+"]"] = true
@@ -30,7 +30,7 @@ func holder(f overlaynet.Frontend) string {
 // besideStubs tells whether all that is in the way of f, a port of every address,
 // are servers on loopback addresses of their own, as that of systemd-resolved on
 // 127.0.0.53 is: they go on beside it.
-func besideStubs(f overlaynet.Frontend) bool {
+func besideStubs(f desired.Frontend) bool {
 	all := socketsOn(f)
 	return f.Addr == netip.IPv4Unspecified() && len(all) > 0 && !slices.ContainsFunc(all, func(s socket) bool {
 		return !s.at.Is4() || !s.at.IsLoopback() || s.at == localhost
@@ -46,7 +46,7 @@ type socket struct {
 }
 
 // socketsOn are those that keep others from binding f.
-func socketsOn(f overlaynet.Frontend) (out []socket) {
+func socketsOn(f desired.Frontend) (out []socket) {
 	for _, table := range []string{f.Protocol, f.Protocol + "6"} {
 		file, err := os.Open("/proc/thread-self/net/" + table)
 		if err != nil {
@@ -65,7 +65,7 @@ func socketsOn(f overlaynet.Frontend) (out []socket) {
 
 // socketOn reads one line of /proc/net/tcp or its likes: "0: 0100007F:1F90
 // 00000000:0000 0A ... inode ...". TCP sockets count when they listen.
-func socketOn(line string, f overlaynet.Frontend) (s socket, ok bool) {
+func socketOn(line string, f desired.Frontend) (s socket, ok bool) {
 	col := strings.Fields(line)
 	if len(col) < 10 || (f.Protocol == "tcp" && col[3] != "0A") {
 		return s, false

@@ -7,7 +7,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // What comes to the port of the tunnels is a frame of one of our networks, and
@@ -19,7 +19,7 @@ func (b *batch) peers4() *nftables.Set  { return b.set("peers4", nftables.TypeIP
 func (b *batch) peers6() *nftables.Set  { return b.set("peers6", nftables.TypeIP6Addr) }
 
 // inbound edits the port of the tunnels and those who may send to it.
-func (b *batch) inbound(old, next overlaynet.Inbound) {
+func (b *batch) inbound(old, next desired.Inbound) {
 	if old.Port != next.Port {
 		if old.Port != 0 {
 			b.edit(b.tunnels(), goes, nftables.SetElement{Key: []byte{byte(old.Port >> 8), byte(old.Port)}})

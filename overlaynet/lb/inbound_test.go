@@ -7,7 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/datapath"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
 
@@ -27,11 +28,11 @@ func TestTunnelsHearNodesOnly(t *testing.T) {
 	nettest.Serve(t, evil.path, "box", "udp4", ":4789")
 	nettest.WantAsk(t, "without tunnels", out, "udp", "192.0.2.1:4789", "node 192.0.2.9")
 	tell := func(peers ...string) {
-		in := &overlaynet.Inbound{Port: 4789, Peers: map[netip.Addr]bool{}}
+		in := &desired.Inbound{Port: 4789, Peers: map[netip.Addr]bool{}}
 		for _, p := range peers {
 			in.Peers[netip.MustParseAddr(p)] = true
 		}
-		l.apply(overlaynet.Change{Inbound: in})
+		l.apply(datapath.Change{Inbound: in})
 	}
 	nettest.Run(t, "conntrack", "-F")
 	tell("192.0.2.10", "2001:db8::a")
@@ -57,7 +58,7 @@ func TestTunnelsHearNodesOnly(t *testing.T) {
 	}
 	tell("2001:db8::9")
 	nettest.WantNone(t, "a node that has left", out, "udp", "192.0.2.1:4789")
-	l.apply(overlaynet.Change{Inbound: &overlaynet.Inbound{}})
+	l.apply(datapath.Change{Inbound: &desired.Inbound{}})
 	nettest.WantAsk(t, "without tunnels again", out, "udp", "192.0.2.1:4789", "node 192.0.2.9")
 }
 
@@ -76,8 +77,8 @@ func TestContainersReachNoTunnelOfOtherNodes(t *testing.T) {
 	}
 	nettest.WantAsk(t, "somebody's tunnel", evil.path, "udp", "192.0.2.9:4789", "node 192.0.2.1")
 	nettest.Run(t, "conntrack", "-F")
-	in := &overlaynet.Inbound{Port: 4789, Peers: map[netip.Addr]bool{netip.MustParseAddr("192.0.2.9"): true, netip.MustParseAddr("2001:db8::9"): true}}
-	l.apply(overlaynet.Change{Inbound: in})
+	in := &desired.Inbound{Port: 4789, Peers: map[netip.Addr]bool{netip.MustParseAddr("192.0.2.9"): true, netip.MustParseAddr("2001:db8::9"): true}}
+	l.apply(datapath.Change{Inbound: in})
 	nettest.WantNone(t, "a node's tunnel", evil.path, "udp", "192.0.2.9:4789")
 	nettest.WantNone(t, "a node's tunnel", evil.path, "udp", "[2001:db8::9]:4789")
 	nettest.WantAsk(t, "another port of a node", evil.path, "udp", "192.0.2.9:5000", "node 192.0.2.1")
@@ -104,7 +105,7 @@ func TestClosedInputIsTold(t *testing.T) {
 		l := newVIPLab(t)
 		l.run(1, 2)
 		nettest.Run(t, "nft", x.rules)
-		l.apply(overlaynet.Change{Inbound: &overlaynet.Inbound{Port: 4789, Peers: map[netip.Addr]bool{netip.MustParseAddr("192.0.2.9"): true}}})
+		l.apply(datapath.Change{Inbound: &desired.Inbound{Port: 4789, Peers: map[netip.Addr]bool{netip.MustParseAddr("192.0.2.9"): true}}})
 		if got := strings.Join(l.rules.Warnings(), "\n"); !strings.Contains(got, x.want) {
 			t.Errorf("%s: warnings %q, want %q", x.what, got, x.want)
 		}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // Published ports reach tasks of other nodes over the mesh, a link of their
@@ -39,12 +40,12 @@ func (b *batch) meshSets() []*nftables.Set {
 }
 
 // meshInbound edits what depends on the device and the other nodes.
-func (b *batch) meshInbound(old, next overlaynet.Inbound, bridged bool) {
+func (b *batch) meshInbound(old, next desired.Inbound, bridged bool) {
 	if old.Mesh == "" {
-		old = overlaynet.Inbound{}
+		old = desired.Inbound{}
 	}
 	if next.Mesh == "" {
-		next = overlaynet.Inbound{}
+		next = desired.Inbound{}
 	}
 	if old.Mesh != next.Mesh {
 		b.meshDevice(old.Mesh, next.Mesh, bridged)
@@ -76,15 +77,15 @@ func edits[K, V comparable](old, next map[K]V, f func(K, V, edit)) {
 }
 
 // inlet opens a task's port to what comes over the mesh.
-func (b *batch) inlet(f overlaynet.Frontend, do edit) {
+func (b *batch) inlet(f desired.Frontend, do edit) {
 	b.edit(either(f.Addr, b.meshIn4, b.meshIn6), do, nftables.SetElement{Key: key(f.Addr, f.Protocol, f.Port)})
 }
 
 // meshMark makes the connection one that goes over the mesh, before it is
 // translated to a backend that may be on another node. Those that are here
 // have no route in the mesh's table, and take the usual one.
-func (b *batch) meshMark(ch *nftables.Chain, to []overlaynet.Backend) {
-	if slices.ContainsFunc(to, func(x overlaynet.Backend) bool { return x.Remote }) {
+func (b *batch) meshMark(ch *nftables.Chain, to []desired.Backend) {
+	if slices.ContainsFunc(to, func(x desired.Backend) bool { return x.Remote }) {
 		exprs := rule(ctMark(), meshBits(), storeCtMark(), metaMark(), meshBits(), storeMetaMark())
 		b.addRule(ch, tagOf(exprs), exprs)
 	}

@@ -15,7 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/datapath"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/lb"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
@@ -108,10 +109,10 @@ func TestMeshIsUsedByReservedSockets(t *testing.T) {
 	l.publish()
 	ports := lb.NewPorts(nil)
 	for _, proto := range []string{"tcp", "udp"} {
-		r, err := ports.Reserve(overlaynet.Frontend{Protocol: proto, Addr: netip.IPv6Unspecified(), Port: 8080})
+		r, err := ports.Reserve(desired.Frontend{Protocol: proto, Addr: netip.IPv6Unspecified(), Port: 8080})
 		nettest.Must(t, err)
 		defer r.Close()
-		r.Forward([]overlaynet.Backend{{Addr: netip.MustParseAddr("10.20.0.5"), Port: 80, Remote: true}})
+		r.Forward([]desired.Backend{{Addr: netip.MustParseAddr("10.20.0.5"), Port: 80, Remote: true}})
 		nettest.WantAsk(t, "IPv6 client of an IPv4 task", l.near, proto, "[2001:db8::1]:8080", "c5 10.255.0.1")
 		nettest.WantAsk(t, "::1", "", proto, "[::1]:8080", "c5 10.255.0.1")
 	}
@@ -204,7 +205,7 @@ func TestMeshLetsNothingElseThrough(t *testing.T) {
 	nettest.WantNone(t, "a neighbour routes to the task by the mesh", l.near, "tcp", "10.20.0.5:80")
 	nettest.WantNone(t, "a container asks a node on the mesh", other, "tcp", "10.255.0.2:82")
 	l.hosts[2].do(func() error { // not published any more, and not all have heard of it
-		return l.hosts[2].rules.Apply(context.Background(), overlaynet.Change{Inlets: map[overlaynet.Frontend]bool{
+		return l.hosts[2].rules.Apply(context.Background(), datapath.Change{MeshTargets: map[desired.Frontend]bool{
 			{Protocol: "tcp", Addr: netip.MustParseAddr("10.20.0.5"), Port: 80}: false}})
 	})
 	nettest.WantNone(t, "not published any more", l.near, "tcp", "192.0.2.1:8080")
@@ -224,9 +225,9 @@ func TestMeshIsNotForVirtualAddresses(t *testing.T) {
 	s := h.segment()
 	s.Virtual = []netip.Prefix{netip.PrefixFrom(vip, 24).Masked()}
 	h.do(func() error {
-		return h.rules.Apply(context.Background(), overlaynet.Change{
-			Segments: map[string]*overlaynet.Segment{s.ID: &s},
-			Virtuals: map[overlaynet.Virtual]*overlaynet.Pool{{Network: s.ID, Addr: vip}: {Backends: []overlaynet.Backend{{Addr: netip.MustParseAddr("10.20.0.5")}}}},
+		return h.rules.Apply(context.Background(), datapath.Change{
+			Segments: map[string]*desired.Segment{s.ID: &s},
+			Virtuals: map[datapath.Virtual]*desired.Pool{{Network: s.ID, Addr: vip}: {Backends: []desired.Backend{{Addr: netip.MustParseAddr("10.20.0.5")}}}},
 		})
 	})
 	// Only what was carried counts: the kernel's own multicast, which an interface that has

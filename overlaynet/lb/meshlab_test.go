@@ -13,6 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/datapath"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/lb"
 	"github.com/dhow-project/dhow/overlaynet/link"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
@@ -39,7 +41,7 @@ type meshHost struct {
 	dir    string
 	links  *link.Links
 	rules  *lb.Rules
-	change overlaynet.Change // what the rules were told last of published ports
+	change datapath.Change // what the rules were told last of published ports
 }
 
 func newNamespace(t testing.TB) string {
@@ -173,20 +175,20 @@ func (h *meshHost) sh(format string, args ...any) string {
 	return sh(h.lab.t, h.path, fmt.Sprintf(format, args...))
 }
 
-func (h *meshHost) segment() overlaynet.Segment {
-	return overlaynet.Segment{
+func (h *meshHost) segment() desired.Segment {
+	return desired.Segment{
 		ID: "front", Name: "front", Bridge: overlaynet.Mark(h.dir) + "bfront", MTU: 1430, Masquerade: true,
 		Gateways: []netip.Prefix{netip.MustParsePrefix("10.20.0.1/24"), netip.MustParsePrefix("fd20::1/64")},
-		Tunnel:   &overlaynet.Tunnel{Device: overlaynet.Mark(h.dir) + "xfront", VNI: 4097, Port: 4789, Local: h.lab.underlay(h.n)},
+		Tunnel:   &desired.Tunnel{Device: overlaynet.Mark(h.dir) + "xfront", VNI: 4097, Port: 4789, Local: h.lab.underlay(h.n)},
 	}
 }
 
 // remotes are the containers of "front" on other hosts.
-func (h *meshHost) remotes() (out []overlaynet.Remote) {
+func (h *meshHost) remotes() (out []desired.Remote) {
 	for a, n := range h.lab.tasks {
 		if int(n) != h.n {
 			b := a.AsSlice()
-			out = append(out, overlaynet.Remote{Addrs: []netip.Addr{a}, MAC: frontMAC(int(b[len(b)-1])), Via: h.lab.underlay(int(n))})
+			out = append(out, desired.Remote{Addrs: []netip.Addr{a}, MAC: frontMAC(int(b[len(b)-1])), Via: h.lab.underlay(int(n))})
 		}
 	}
 	return out
@@ -200,7 +202,7 @@ func (h *meshHost) run(c int, only4 bool) (path string) {
 	h.lab.t.Helper()
 	s := h.segment()
 	h.do(func() error { return h.links.SetSegment(context.Background(), s) })
-	p := overlaynet.Plug{
+	p := desired.Plug{
 		Segment: s, Host: fmt.Sprintf("%sv%d", overlaynet.Mark(h.dir), c), Interface: "eth0", MAC: frontMAC(c),
 		Addrs:    []netip.Prefix{netip.MustParsePrefix(fmt.Sprintf("10.20.0.%d/24", c))},
 		Gateway4: s.Gateways[0].Addr(),
@@ -209,7 +211,7 @@ func (h *meshHost) run(c int, only4 bool) (path string) {
 		p.Addrs, p.Gateway6 = append(p.Addrs, netip.MustParsePrefix(fmt.Sprintf("fd20::%x/64", c))), s.Gateways[1].Addr()
 	}
 	h.do(func() (err error) {
-		path, err = h.links.SetSandbox(context.Background(), fmt.Sprint("c", c), []overlaynet.Plug{p})
+		path, err = h.links.SetSandbox(context.Background(), fmt.Sprint("c", c), []desired.Plug{p})
 		return err
 	})
 	h.lab.t.Cleanup(func() { _ = unix.Unmount(path, unix.MNT_DETACH) })
@@ -228,11 +230,11 @@ func (h *meshHost) run(c int, only4 bool) (path string) {
 // 10.21.0.C and fd21::C.
 func (h *meshHost) back(c int) (path string) {
 	h.lab.t.Helper()
-	s := overlaynet.Segment{
+	s := desired.Segment{
 		ID: "back", Name: "back", Bridge: overlaynet.Mark(h.dir) + "bback", MTU: 1430, Masquerade: true,
 		Gateways: []netip.Prefix{netip.MustParsePrefix("10.21.0.1/24"), netip.MustParsePrefix("fd21::1/64")},
 	}
-	p := overlaynet.Plug{
+	p := desired.Plug{
 		Segment: s, Host: fmt.Sprintf("%sv%d", overlaynet.Mark(h.dir), c), Interface: "eth0", MAC: fmt.Sprintf("02:42:0a:15:00:%02x", c),
 		Addrs:    []netip.Prefix{netip.MustParsePrefix(fmt.Sprintf("10.21.0.%d/24", c)), netip.MustParsePrefix(fmt.Sprintf("fd21::%x/64", c))},
 		Gateway4: s.Gateways[0].Addr(), Gateway6: s.Gateways[1].Addr(),
@@ -241,20 +243,20 @@ func (h *meshHost) back(c int) (path string) {
 		if err = h.links.SetSegment(context.Background(), s); err != nil {
 			return err
 		}
-		if path, err = h.links.SetSandbox(context.Background(), fmt.Sprint("c", c), []overlaynet.Plug{p}); err != nil {
+		if path, err = h.links.SetSandbox(context.Background(), fmt.Sprint("c", c), []desired.Plug{p}); err != nil {
 			return err
 		}
-		return h.rules.Apply(context.Background(), overlaynet.Change{Segments: map[string]*overlaynet.Segment{s.ID: &s}})
+		return h.rules.Apply(context.Background(), datapath.Change{Segments: map[string]*desired.Segment{s.ID: &s}})
 	})
 	h.lab.t.Cleanup(func() { _ = unix.Unmount(path, unix.MNT_DETACH) })
 	return path
 }
 
 // mesh is what the host is to know of the others.
-func (h *meshHost) mesh() *overlaynet.Mesh {
-	m := &overlaynet.Mesh{
-		Tunnel: overlaynet.Tunnel{Device: overlaynet.MeshDevice(overlaynet.Mark(h.dir)), VNI: 4096, Port: 4789, Local: h.lab.underlay(h.n)},
-		MTU:    1430, Peers: map[uint16]overlaynet.MeshPeer{}, Routes: map[netip.Addr]uint16{},
+func (h *meshHost) mesh() *desired.Mesh {
+	m := &desired.Mesh{
+		Tunnel: desired.Tunnel{Device: desired.MeshDevice(overlaynet.Mark(h.dir)), VNI: 4096, Port: 4789, Local: h.lab.underlay(h.n)},
+		MTU:    1430, Peers: map[uint16]desired.MeshPeer{}, Routes: map[netip.Addr]uint16{},
 	}
 	for _, a := range meshAddrs(h.n) {
 		m.Addrs = append(m.Addrs, netip.PrefixFrom(a, map[bool]int{true: 24, false: 64}[a.Is4()]))
@@ -262,7 +264,7 @@ func (h *meshHost) mesh() *overlaynet.Mesh {
 	for n := range h.lab.hosts {
 		if n != h.n {
 			a := meshAddrs(n)
-			m.Peers[uint16(n)] = overlaynet.MeshPeer{Via: h.lab.underlay(n), Addrs: a, MAC: overlaynet.MAC(a[0])}
+			m.Peers[uint16(n)] = desired.MeshPeer{Via: h.lab.underlay(n), Addrs: a, MAC: desired.MAC(a[0])}
 		}
 	}
 	for a, n := range h.lab.tasks {
@@ -296,15 +298,15 @@ func (l *meshLab) publish(only ...int) {
 func (h *meshHost) publish(only ...int) {
 	h.lab.t.Helper()
 	m := h.mesh()
-	in := &overlaynet.Inbound{Port: m.Port, Mesh: m.Device, Peers: map[netip.Addr]bool{}, Nodes: map[netip.Addr]bool{}, Marks: map[string]uint16{}}
+	in := &desired.Inbound{Port: m.Port, Mesh: m.Device, Peers: map[netip.Addr]bool{}, Nodes: map[netip.Addr]bool{}, Marks: map[string]uint16{}}
 	for n, p := range m.Peers {
 		in.Peers[p.Via], in.Nodes[p.Via], in.Marks[p.MAC] = true, true, n
 		in.Nodes[netip.MustParseAddr(fmt.Sprintf("192.0.2.%d", n))], in.Nodes[netip.MustParseAddr(fmt.Sprintf("2001:db8::%d", n))] = true, true
 	}
 	s := h.segment()
-	c := overlaynet.Change{
-		Segments: map[string]*overlaynet.Segment{s.ID: &s}, Frontends: map[overlaynet.Frontend][]overlaynet.Backend{},
-		Inlets: map[overlaynet.Frontend]bool{}, Locals: map[netip.Addr]bool{}, Inbound: in,
+	c := datapath.Change{
+		Segments: map[string]*desired.Segment{s.ID: &s}, Frontends: map[desired.Frontend][]desired.Backend{},
+		MeshTargets: map[desired.Frontend]bool{}, Hairpins: map[netip.Addr]bool{}, Inbound: in,
 	}
 	wanted := map[netip.Addr]bool{}
 	for _, x := range only {
@@ -313,16 +315,16 @@ func (h *meshHost) publish(only ...int) {
 	for a, n := range h.lab.tasks {
 		for _, proto := range []string{"tcp", "udp"} {
 			if int(n) == h.n {
-				c.Inlets[overlaynet.Frontend{Protocol: proto, Addr: a, Port: 80}], c.Locals[a] = true, true
+				c.MeshTargets[desired.Frontend{Protocol: proto, Addr: a, Port: 80}], c.Hairpins[a] = true, true
 			}
 			if only != nil && !wanted[a] {
 				continue
 			}
-			f := overlaynet.Frontend{Protocol: proto, Addr: netip.IPv4Unspecified(), Port: 8080}
+			f := desired.Frontend{Protocol: proto, Addr: netip.IPv4Unspecified(), Port: 8080}
 			if a.Is6() {
 				f.Addr = netip.IPv6Unspecified()
 			}
-			c.Frontends[f] = append(c.Frontends[f], overlaynet.Backend{Addr: a, Port: 80, Remote: int(n) != h.n})
+			c.Frontends[f] = append(c.Frontends[f], desired.Backend{Addr: a, Port: 80, Remote: int(n) != h.n})
 		}
 	}
 	h.change = c
@@ -350,13 +352,13 @@ func (l *meshLab) alsoPublish(port uint16) {
 
 func (h *meshHost) publishMore(port uint16) {
 	h.lab.t.Helper()
-	c := overlaynet.Change{Frontends: map[overlaynet.Frontend][]overlaynet.Backend{}, Inlets: map[overlaynet.Frontend]bool{}}
+	c := datapath.Change{Frontends: map[desired.Frontend][]desired.Backend{}, MeshTargets: map[desired.Frontend]bool{}}
 	for _, a := range []netip.Addr{netip.MustParseAddr("10.20.0.5"), netip.MustParseAddr("fd20::5")} {
 		n := int(h.lab.tasks[a])
 		for _, proto := range []string{"tcp", "udp"} {
-			c.Frontends[overlaynet.Frontend{Protocol: proto, Addr: zeroOf(a), Port: 9090}] = []overlaynet.Backend{{Addr: a, Port: port, Remote: n != h.n}}
+			c.Frontends[desired.Frontend{Protocol: proto, Addr: zeroOf(a), Port: 9090}] = []desired.Backend{{Addr: a, Port: port, Remote: n != h.n}}
 			if n == h.n {
-				c.Inlets[overlaynet.Frontend{Protocol: proto, Addr: a, Port: port}] = true
+				c.MeshTargets[desired.Frontend{Protocol: proto, Addr: a, Port: port}] = true
 			}
 		}
 	}

@@ -5,18 +5,19 @@ import (
 	"net/netip"
 	"testing"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/datapath"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/lb"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
 
-func inboundOf(device string, peers ...byte) *overlaynet.Inbound {
-	in := &overlaynet.Inbound{Port: 4789, Peers: map[netip.Addr]bool{}, Nodes: map[netip.Addr]bool{}, Mesh: device, Marks: map[string]uint16{}}
+func inboundOf(device string, peers ...byte) *desired.Inbound {
+	in := &desired.Inbound{Port: 4789, Peers: map[netip.Addr]bool{}, Nodes: map[netip.Addr]bool{}, Mesh: device, Marks: map[string]uint16{}}
 	for _, n := range peers {
 		a := netip.AddrFrom4([4]byte{192, 0, 2, n})
 		in.Peers[a], in.Nodes[a] = true, true
 		in.Nodes[netip.AddrFrom16([16]byte{0: 0x20, 15: n})] = true
-		in.Marks[overlaynet.MAC(netip.AddrFrom4([4]byte{10, 255, 0, n}))] = uint16(n)
+		in.Marks[desired.MAC(netip.AddrFrom4([4]byte{10, 255, 0, n}))] = uint16(n)
 	}
 	return in
 }
@@ -28,23 +29,23 @@ func TestMeshRules(t *testing.T) {
 		return
 	}
 	ctx := context.Background()
-	states := []overlaynet.Change{
+	states := []datapath.Change{
 		{Inbound: inboundOf("")},
 		{Inbound: inboundOf("dhtestmesh", 2)},
-		{Inbound: inboundOf("dhtestmesh", 3, 4), Inlets: map[overlaynet.Frontend]bool{front("tcp", "10.1.0.2:80"): true, front("udp", "[fd01::2]:80"): true}},
+		{Inbound: inboundOf("dhtestmesh", 3, 4), MeshTargets: map[desired.Frontend]bool{front("tcp", "10.1.0.2:80"): true, front("udp", "[fd01::2]:80"): true}},
 		{Inbound: inboundOf("dhothermesh", 2, 4)},
 		{Inbound: inboundOf("", 2, 4)},
 	}
 	remote := backs("10.1.0.2:8080", "10.1.0.9:8080")
 	remote[1].Remote = true
 	f := front("tcp", "0.0.0.0:80")
-	pools := [][]overlaynet.Backend{remote, remote[:1], nil, remote[1:]}
-	merged := func(i int) overlaynet.Change {
+	pools := [][]desired.Backend{remote, remote[:1], nil, remote[1:]}
+	merged := func(i int) datapath.Change {
 		c := full()
-		c.Inbound, c.Inlets = states[i].Inbound, map[overlaynet.Frontend]bool{}
+		c.Inbound, c.MeshTargets = states[i].Inbound, map[desired.Frontend]bool{}
 		for _, s := range states {
-			for k := range s.Inlets {
-				c.Inlets[k] = states[i].Inlets[k]
+			for k := range s.MeshTargets {
+				c.MeshTargets[k] = states[i].MeshTargets[k]
 			}
 		}
 		c.Frontends[f] = pools[i%len(pools)]

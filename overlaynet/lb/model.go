@@ -5,33 +5,34 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/datapath"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // model is the content of the table, as data.
 type model struct {
-	segments  map[string]overlaynet.Segment
-	virtuals  map[string]map[netip.Addr]overlaynet.Pool // by network; programmed while that is a segment
-	frontends map[overlaynet.Frontend]overlaynet.Pool
+	segments  map[string]desired.Segment
+	virtuals  map[string]map[netip.Addr]desired.Pool // by network; programmed while that is a segment
+	frontends map[desired.Frontend]desired.Pool
 	resolvers map[netip.Addr]uint16
 	locals    map[netip.Addr]bool
-	inbound   overlaynet.Inbound
-	inlets    map[overlaynet.Frontend]bool
+	inbound   desired.Inbound
+	inlets    map[desired.Frontend]bool
 	lasting   bool // this kernel has timeouts of our own
 	bridged   bool // frames inside a bridge pass the packet filter on this host
 }
 
 func newModel() model {
 	return model{
-		segments: map[string]overlaynet.Segment{}, virtuals: map[string]map[netip.Addr]overlaynet.Pool{},
-		frontends: map[overlaynet.Frontend]overlaynet.Pool{}, resolvers: map[netip.Addr]uint16{}, locals: map[netip.Addr]bool{},
-		inlets: map[overlaynet.Frontend]bool{}, lasting: true,
+		segments: map[string]desired.Segment{}, virtuals: map[string]map[netip.Addr]desired.Pool{},
+		frontends: map[desired.Frontend]desired.Pool{}, resolvers: map[netip.Addr]uint16{}, locals: map[netip.Addr]bool{},
+		inlets: map[desired.Frontend]bool{}, lasting: true,
 	}
 }
 
 // clone is for what is rare: an ordinary change costs what it changes.
 func (m model) clone() model {
-	c := model{maps.Clone(m.segments), map[string]map[netip.Addr]overlaynet.Pool{}, maps.Clone(m.frontends), maps.Clone(m.resolvers), maps.Clone(m.locals), m.inbound, maps.Clone(m.inlets), m.lasting, m.bridged}
+	c := model{maps.Clone(m.segments), map[string]map[netip.Addr]desired.Pool{}, maps.Clone(m.frontends), maps.Clone(m.resolvers), maps.Clone(m.locals), m.inbound, maps.Clone(m.inlets), m.lasting, m.bridged}
 	for id, pools := range m.virtuals {
 		c.virtuals[id] = maps.Clone(pools)
 	}
@@ -47,10 +48,10 @@ func (m model) empty() bool {
 // for on, and who answers. No bridge: it is not.
 type place struct {
 	bridge string
-	pool   overlaynet.Pool
+	pool   desired.Pool
 }
 
-func (m model) place(v overlaynet.Virtual) place {
+func (m model) place(v datapath.Virtual) place {
 	s, there := m.segments[v.Network]
 	p, known := m.virtuals[v.Network][v.Addr]
 	if !there || !known {
@@ -60,7 +61,7 @@ func (m model) place(v overlaynet.Virtual) place {
 }
 
 // placeAfter is the place that v has after the change.
-func (m model) placeAfter(v overlaynet.Virtual, c overlaynet.Change) place {
+func (m model) placeAfter(v datapath.Virtual, c datapath.Change) place {
 	bridge := m.segments[v.Network].Bridge
 	if s, touched := c.Segments[v.Network]; touched {
 		if bridge = ""; s != nil {
@@ -79,20 +80,20 @@ func (m model) placeAfter(v overlaynet.Virtual, c overlaynet.Change) place {
 	return place{bridge, pool}
 }
 
-func samePool(a, b overlaynet.Pool) bool {
+func samePool(a, b desired.Pool) bool {
 	return a.Sticky == b.Sticky && slices.Equal(a.Backends, b.Backends)
 }
 
 // fold makes one change of several: later ones win. A network that goes takes
 // its virtual addresses along.
-func (m model) fold(jobs []*job) overlaynet.Change {
+func (m model) fold(jobs []*job) datapath.Change {
 	if len(jobs) == 1 && !removesSegment(jobs[0].change) {
 		return jobs[0].change
 	}
-	out := overlaynet.Change{
-		Segments: map[string]*overlaynet.Segment{}, Frontends: map[overlaynet.Frontend][]overlaynet.Backend{}, Resolvers: map[netip.Addr]uint16{},
-		Sticky: map[overlaynet.Frontend]bool{}, Virtuals: map[overlaynet.Virtual]*overlaynet.Pool{}, Locals: map[netip.Addr]bool{},
-		Inlets: map[overlaynet.Frontend]bool{},
+	out := datapath.Change{
+		Segments: map[string]*desired.Segment{}, Frontends: map[desired.Frontend][]desired.Backend{}, Resolvers: map[netip.Addr]uint16{},
+		Sticky: map[desired.Frontend]bool{}, Virtuals: map[datapath.Virtual]*desired.Pool{}, Hairpins: map[netip.Addr]bool{},
+		MeshTargets: map[desired.Frontend]bool{},
 	}
 	for _, j := range jobs {
 		c := j.change
@@ -103,8 +104,8 @@ func (m model) fold(jobs []*job) overlaynet.Change {
 		}
 		maps.Copy(out.Virtuals, c.Virtuals)
 		maps.Copy(out.Resolvers, c.Resolvers)
-		maps.Copy(out.Locals, c.Locals)
-		maps.Copy(out.Inlets, c.Inlets)
+		maps.Copy(out.Hairpins, c.Hairpins)
+		maps.Copy(out.MeshTargets, c.MeshTargets)
 		for f, to := range c.Frontends {
 			out.Frontends[f], out.Sticky[f] = to, c.Sticky[f]
 		}
@@ -115,7 +116,7 @@ func (m model) fold(jobs []*job) overlaynet.Change {
 	return out
 }
 
-func removesSegment(c overlaynet.Change) bool {
+func removesSegment(c datapath.Change) bool {
 	for _, s := range c.Segments {
 		if s == nil {
 			return true
@@ -124,19 +125,19 @@ func removesSegment(c overlaynet.Change) bool {
 	return false
 }
 
-func (m model) dropVirtuals(network string, out map[overlaynet.Virtual]*overlaynet.Pool) {
+func (m model) dropVirtuals(network string, out map[datapath.Virtual]*desired.Pool) {
 	for v := range out {
 		if v.Network == network {
 			out[v] = nil
 		}
 	}
 	for a := range m.virtuals[network] {
-		out[overlaynet.Virtual{Network: network, Addr: a}] = nil
+		out[datapath.Virtual{Network: network, Addr: a}] = nil
 	}
 }
 
 // merge is what the model is after the change.
-func (m *model) merge(c overlaynet.Change) {
+func (m *model) merge(c datapath.Change) {
 	for id, s := range c.Segments {
 		if s == nil {
 			delete(m.segments, id)
@@ -151,7 +152,7 @@ func (m *model) merge(c overlaynet.Change) {
 		if len(to) == 0 {
 			delete(m.frontends, f)
 		} else {
-			m.frontends[f] = overlaynet.Pool{Backends: to, Sticky: c.Sticky[f]}
+			m.frontends[f] = desired.Pool{Backends: to, Sticky: c.Sticky[f]}
 		}
 	}
 	for a, p := range c.Resolvers {
@@ -161,14 +162,14 @@ func (m *model) merge(c overlaynet.Change) {
 			m.resolvers[a] = p
 		}
 	}
-	for a, here := range c.Locals {
+	for a, here := range c.Hairpins {
 		if here {
 			m.locals[a] = true
 		} else {
 			delete(m.locals, a)
 		}
 	}
-	for f, on := range c.Inlets {
+	for f, on := range c.MeshTargets {
 		if on {
 			m.inlets[f] = true
 		} else {
@@ -180,7 +181,7 @@ func (m *model) merge(c overlaynet.Change) {
 	}
 }
 
-func (m *model) setVirtual(v overlaynet.Virtual, p *overlaynet.Pool) {
+func (m *model) setVirtual(v datapath.Virtual, p *desired.Pool) {
 	pools := m.virtuals[v.Network]
 	switch {
 	case p == nil:
@@ -189,24 +190,24 @@ func (m *model) setVirtual(v overlaynet.Virtual, p *overlaynet.Pool) {
 			delete(m.virtuals, v.Network)
 		}
 	case pools == nil:
-		m.virtuals[v.Network] = map[netip.Addr]overlaynet.Pool{v.Addr: *p}
+		m.virtuals[v.Network] = map[netip.Addr]desired.Pool{v.Addr: *p}
 	default:
 		pools[v.Addr] = *p
 	}
 }
 
 // whole is the change that makes this model of an empty one.
-func (m model) whole() overlaynet.Change {
-	c := overlaynet.Change{
-		Segments: map[string]*overlaynet.Segment{}, Frontends: map[overlaynet.Frontend][]overlaynet.Backend{}, Resolvers: m.resolvers,
-		Sticky: map[overlaynet.Frontend]bool{}, Virtuals: map[overlaynet.Virtual]*overlaynet.Pool{}, Locals: m.locals, Inbound: &m.inbound, Inlets: m.inlets,
+func (m model) whole() datapath.Change {
+	c := datapath.Change{
+		Segments: map[string]*desired.Segment{}, Frontends: map[desired.Frontend][]desired.Backend{}, Resolvers: m.resolvers,
+		Sticky: map[desired.Frontend]bool{}, Virtuals: map[datapath.Virtual]*desired.Pool{}, Hairpins: m.locals, Inbound: &m.inbound, MeshTargets: m.inlets,
 	}
 	for id, s := range m.segments {
 		c.Segments[id] = &s
 	}
 	for id, pools := range m.virtuals {
 		for a, p := range pools {
-			c.Virtuals[overlaynet.Virtual{Network: id, Addr: a}] = &p
+			c.Virtuals[datapath.Virtual{Network: id, Addr: a}] = &p
 		}
 	}
 	for f, p := range m.frontends {

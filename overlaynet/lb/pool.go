@@ -11,7 +11,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 const (
@@ -26,7 +26,7 @@ const (
 // spread makes the one rule of a pool's chain: to one of its backends, in
 // turns or by the client's address. Backends without a port get the packet on
 // the port that was asked for.
-func (b *batch) spread(ch *nftables.Chain, six bool, p overlaynet.Pool) {
+func (b *batch) spread(ch *nftables.Chain, six bool, p desired.Pool) {
 	width, proto, addrType := uint32(1), uint32(unix.NFPROTO_IPV4), nftables.TypeIPAddr
 	if six {
 		width, proto, addrType = 4, unix.NFPROTO_IPV6, nftables.TypeIP6Addr
@@ -68,7 +68,7 @@ func (b *batch) spread(ch *nftables.Chain, six bool, p overlaynet.Pool) {
 // begin is where turns begin: elsewhere on each node and in each pool. Else the
 // backend with the lowest address would have every node's first connection, and
 // the first after every change.
-func (b *batch) begin(to []overlaynet.Backend) []overlaynet.Backend {
+func (b *batch) begin(to []desired.Backend) []desired.Backend {
 	h := fnv.New64a()
 	h.Write([]byte(b.host))
 	for _, x := range to {
@@ -95,8 +95,8 @@ func byClient(six bool) []expr.Any {
 
 // share gives each slot a backend, by rendezvous hashing: the one that draws
 // the highest number for it. When a backend goes, its slots alone move.
-func share(to []overlaynet.Backend) []overlaynet.Backend {
-	out := make([]overlaynet.Backend, slots)
+func share(to []desired.Backend) []desired.Backend {
+	out := make([]desired.Backend, slots)
 	for slot := range out {
 		var most uint64
 		for _, x := range to {
@@ -109,7 +109,7 @@ func share(to []overlaynet.Backend) []overlaynet.Backend {
 }
 
 // draw is the number that a backend draws for a slot.
-func draw(slot int, x overlaynet.Backend) uint64 {
+func draw(slot int, x desired.Backend) uint64 {
 	h := fnv.New64a()
 	a := x.Addr.As16()
 	h.Write(a[:])
@@ -125,7 +125,7 @@ func mixed(n uint64) uint64 {
 }
 
 // poolChain makes, changes or removes the chain of a pool. An empty pool has none.
-func (b *batch) poolChain(ch *nftables.Chain, addr netip.Addr, old, next overlaynet.Pool) {
+func (b *batch) poolChain(ch *nftables.Chain, addr netip.Addr, old, next desired.Pool) {
 	had, has := len(old.Backends) > 0, len(next.Backends) > 0
 	switch {
 	case had && !has:

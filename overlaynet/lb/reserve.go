@@ -16,7 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
+	"github.com/dhow-project/dhow/overlaynet/hostport"
 )
 
 // Ports reserves host ports by listening on them. The packet filter takes
@@ -27,7 +28,7 @@ type Ports struct {
 	most int // connections that are forwarded at once, of one port
 }
 
-var _ overlaynet.Ports = (*Ports)(nil)
+var _ hostport.Reserver = (*Ports)(nil)
 
 // NewPorts returns Ports for the network namespace of the process.
 func NewPorts(log *slog.Logger) *Ports {
@@ -51,9 +52,9 @@ func (p *Ports) Ephemeral() (first, last uint16) {
 	return lo, hi
 }
 
-// Reserve listens on f. The error is a *overlaynet.PortTaken when another
+// Reserve listens on f. The error is a *hostport.TakenError when another
 // process has the port.
-func (p *Ports) Reserve(f overlaynet.Frontend) (overlaynet.Reservation, error) {
+func (p *Ports) Reserve(f desired.Frontend) (hostport.Reservation, error) {
 	r, err := p.listen(f, f.Addr)
 	if errors.Is(err, syscall.EADDRINUSE) && besideStubs(f) {
 		r, err = p.listen(f, localhost) // what comes to other addresses does not reach a socket
@@ -62,7 +63,7 @@ func (p *Ports) Reserve(f overlaynet.Frontend) (overlaynet.Reservation, error) {
 	case err == nil:
 		return r, nil
 	case errors.Is(err, syscall.EADDRINUSE):
-		return nil, &overlaynet.PortTaken{Frontend: f, Holder: holder(f)}
+		return nil, &hostport.TakenError{Frontend: f, Holder: holder(f)}
 	case f.Addr.IsUnspecified() && f.Addr.Is6() && (errors.Is(err, syscall.EAFNOSUPPORT) || errors.Is(err, syscall.EADDRNOTAVAIL)):
 		return r, nil // a host without IPv6
 	}
@@ -74,7 +75,7 @@ func (p *Ports) Reserve(f overlaynet.Frontend) (overlaynet.Reservation, error) {
 }
 
 // listen holds the port of f on an address, and forwards what arrives there.
-func (p *Ports) listen(f overlaynet.Frontend, at netip.Addr) (*reservation, error) {
+func (p *Ports) listen(f desired.Frontend, at netip.Addr) (*reservation, error) {
 	network := f.Protocol + "4"
 	if f.Addr.Is6() {
 		network = f.Protocol + "6"
@@ -122,12 +123,12 @@ type reservation struct {
 	closer interface{ Close() error } // nil when nothing is held
 	cancel context.CancelFunc         // ends what is forwarded
 	work   sync.WaitGroup             // all that forwards
-	to     atomic.Pointer[[]overlaynet.Backend]
+	to     atomic.Pointer[[]desired.Backend]
 	next   atomic.Uint32
 }
 
 // Forward sets where connections to the socket itself go.
-func (r *reservation) Forward(to []overlaynet.Backend) { r.to.Store(&to) }
+func (r *reservation) Forward(to []desired.Backend) { r.to.Store(&to) }
 
 // Close frees the port and ends the connections that are forwarded: nobody
 // serves it any more.
@@ -141,15 +142,15 @@ func (r *reservation) Close() error {
 	return err
 }
 
-func (r *reservation) leadsTo(b overlaynet.Backend) bool {
+func (r *reservation) leadsTo(b desired.Backend) bool {
 	to := r.to.Load()
 	return to != nil && slices.Contains(*to, b)
 }
 
-func (r *reservation) backend() (overlaynet.Backend, bool) {
+func (r *reservation) backend() (desired.Backend, bool) {
 	to := r.to.Load()
 	if to == nil || len(*to) == 0 {
-		return overlaynet.Backend{}, false
+		return desired.Backend{}, false
 	}
 	return (*to)[int(r.next.Add(1))%len(*to)], true
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/hostport"
 	"github.com/dhow-project/dhow/overlaynet/lb"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
@@ -53,7 +53,7 @@ func TestHoldersAreNamed(t *testing.T) {
 			release := hold(t, network, addr)
 			r, err := ports.Reserve(front(proto, want))
 			release()
-			var taken *overlaynet.PortTaken
+			var taken *hostport.TakenError
 			switch {
 			case outcome == "free" && err != nil:
 				t.Errorf("%s: %v", name, err)

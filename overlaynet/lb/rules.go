@@ -14,6 +14,7 @@ import (
 	"github.com/mdlayher/netlink"
 
 	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/datapath"
 )
 
 // Config of New.
@@ -47,7 +48,7 @@ type Rules struct {
 var _ overlaynet.Rules = (*Rules)(nil)
 
 type job struct {
-	change overlaynet.Change
+	change datapath.Change
 	done   bool
 	err    error
 }
@@ -70,7 +71,7 @@ func New(c Config) *Rules {
 
 // Apply changes the rules in one transaction. Calls that wait for their turn
 // together are applied together.
-func (r *Rules) Apply(_ context.Context, c overlaynet.Change) error {
+func (r *Rules) Apply(_ context.Context, c datapath.Change) error {
 	j := &job{change: c}
 	r.queueMu.Lock()
 	r.queue = append(r.queue, j)

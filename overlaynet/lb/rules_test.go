@@ -12,25 +12,27 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/datapath"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/lb"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
 
-func front(proto, addr string) overlaynet.Frontend {
+func front(proto, addr string) desired.Frontend {
 	ap := netip.MustParseAddrPort(addr)
-	return overlaynet.Frontend{Protocol: proto, Addr: ap.Addr(), Port: ap.Port()}
+	return desired.Frontend{Protocol: proto, Addr: ap.Addr(), Port: ap.Port()}
 }
 
-func backs(addrs ...string) (out []overlaynet.Backend) {
+func backs(addrs ...string) (out []desired.Backend) {
 	for _, a := range addrs {
 		ap := netip.MustParseAddrPort(a)
-		out = append(out, overlaynet.Backend{Addr: ap.Addr(), Port: ap.Port()})
+		out = append(out, desired.Backend{Addr: ap.Addr(), Port: ap.Port()})
 	}
 	return out
 }
 
-func segment(id string, gateways ...string) *overlaynet.Segment {
-	s := &overlaynet.Segment{ID: id, Bridge: "br-" + id, Masquerade: true}
+func segment(id string, gateways ...string) *desired.Segment {
+	s := &desired.Segment{ID: id, Bridge: "br-" + id, Masquerade: true}
 	for _, g := range gateways {
 		s.Gateways = append(s.Gateways, netip.MustParsePrefix(g))
 	}
@@ -38,37 +40,37 @@ func segment(id string, gateways ...string) *overlaynet.Segment {
 }
 
 // full is a change that uses every kind of rule.
-func full() overlaynet.Change {
+func full() datapath.Change {
 	inner := segment("inner", "10.3.0.1/24", "fd03::1/64")
 	inner.Internal = true
 	a := segment("a", "10.1.0.1/24", "fd01::1/64")
 	a.Virtual = []netip.Prefix{netip.MustParsePrefix("10.1.9.0/24"), netip.MustParsePrefix("fd01:0:0:9::/112")}
-	return overlaynet.Change{
-		Segments: map[string]*overlaynet.Segment{"a": a, "inner": inner},
-		Frontends: map[overlaynet.Frontend][]overlaynet.Backend{
+	return datapath.Change{
+		Segments: map[string]*desired.Segment{"a": a, "inner": inner},
+		Frontends: map[desired.Frontend][]desired.Backend{
 			front("tcp", "0.0.0.0:80"):    backs("10.1.0.2:8080", "10.1.0.3:8080"),
 			front("tcp", "[::]:80"):       backs("[fd01::2]:8080"),
 			front("udp", "192.0.2.1:53"):  backs("10.1.0.2:53"),
 			front("tcp", "[fd09::1]:443"): backs("[fd01::2]:443", "[fd01::3]:443"),
 			front("sctp", "0.0.0.0:99"):   backs("10.1.0.2:99"),
 		},
-		Sticky:    map[overlaynet.Frontend]bool{front("tcp", "[fd09::1]:443"): true},
+		Sticky:    map[desired.Frontend]bool{front("tcp", "[fd09::1]:443"): true},
 		Resolvers: map[netip.Addr]uint16{netip.MustParseAddr("10.1.0.1"): 53, netip.MustParseAddr("10.3.0.1"): 5353},
-		Virtuals: map[overlaynet.Virtual]*overlaynet.Pool{
+		Virtuals: map[datapath.Virtual]*desired.Pool{
 			{Network: "a", Addr: netip.MustParseAddr("10.1.9.1")}:         {Backends: anyPort("10.1.0.2", "10.1.0.3")},
 			{Network: "a", Addr: netip.MustParseAddr("fd01:0:0:9::1")}:    {Backends: anyPort("fd01::2", "fd01::3"), Sticky: true},
 			{Network: "a", Addr: netip.MustParseAddr("10.1.9.2")}:         {},
 			{Network: "inner", Addr: netip.MustParseAddr("10.3.9.1")}:     {Backends: anyPort("10.3.0.2")},
 			{Network: "elsewhere", Addr: netip.MustParseAddr("10.4.9.1")}: {Backends: anyPort("10.4.0.2")},
 		},
-		Locals:  map[netip.Addr]bool{netip.MustParseAddr("10.1.0.2"): true, netip.MustParseAddr("fd01::2"): true},
-		Inbound: &overlaynet.Inbound{Port: 4789, Peers: map[netip.Addr]bool{netip.MustParseAddr("192.0.2.2"): true, netip.MustParseAddr("2001:db8::2"): true}},
+		Hairpins: map[netip.Addr]bool{netip.MustParseAddr("10.1.0.2"): true, netip.MustParseAddr("fd01::2"): true},
+		Inbound:  &desired.Inbound{Port: 4789, Peers: map[netip.Addr]bool{netip.MustParseAddr("192.0.2.2"): true, netip.MustParseAddr("2001:db8::2"): true}},
 	}
 }
 
-func anyPort(addrs ...string) (out []overlaynet.Backend) {
+func anyPort(addrs ...string) (out []desired.Backend) {
 	for _, a := range addrs {
-		out = append(out, overlaynet.Backend{Addr: netip.MustParseAddr(a)})
+		out = append(out, desired.Backend{Addr: netip.MustParseAddr(a)})
 	}
 	return out
 }
@@ -161,7 +163,7 @@ func TestApplyAfterFlush(t *testing.T) {
 	nettest.Run(t, "nft", "add table ip theirs; add chain ip theirs c; add rule ip theirs c drop")
 	theirs := ruleset(t)
 	add := front("tcp", "0.0.0.0:90")
-	nettest.Must(t, r.Apply(ctx, overlaynet.Change{Frontends: map[overlaynet.Frontend][]overlaynet.Backend{add: backs("10.1.0.2:90")}}))
+	nettest.Must(t, r.Apply(ctx, datapath.Change{Frontends: map[desired.Frontend][]desired.Backend{add: backs("10.1.0.2:90")}}))
 	got := ruleset(t)
 	if !strings.Contains(got, "tcp . 80 ") || !strings.Contains(got, "tcp . 90 ") || !strings.Contains(got, "table ip theirs") {
 		t.Errorf("got\n%s", got)
@@ -181,11 +183,11 @@ func TestEveryContentFromEveryOther(t *testing.T) {
 	ctx := context.Background()
 	r := lb.New(lb.Config{RunDir: dir})
 	all := full()
-	draw := func(rt *rapid.T) overlaynet.Change {
-		c := overlaynet.Change{
-			Segments: map[string]*overlaynet.Segment{}, Frontends: map[overlaynet.Frontend][]overlaynet.Backend{}, Resolvers: map[netip.Addr]uint16{},
-			Sticky: map[overlaynet.Frontend]bool{}, Virtuals: map[overlaynet.Virtual]*overlaynet.Pool{}, Locals: map[netip.Addr]bool{},
-			Inbound: &overlaynet.Inbound{Peers: map[netip.Addr]bool{}},
+	draw := func(rt *rapid.T) datapath.Change {
+		c := datapath.Change{
+			Segments: map[string]*desired.Segment{}, Frontends: map[desired.Frontend][]desired.Backend{}, Resolvers: map[netip.Addr]uint16{},
+			Sticky: map[desired.Frontend]bool{}, Virtuals: map[datapath.Virtual]*desired.Pool{}, Hairpins: map[netip.Addr]bool{},
+			Inbound: &desired.Inbound{Peers: map[netip.Addr]bool{}},
 		}
 		for _, id := range []string{"a", "inner"} {
 			s := *all.Segments[id]
@@ -195,32 +197,32 @@ func TestEveryContentFromEveryOther(t *testing.T) {
 				c.Segments[id] = nil
 			}
 		}
-		fronts := make([]overlaynet.Frontend, 0, len(all.Frontends))
+		fronts := make([]desired.Frontend, 0, len(all.Frontends))
 		for f := range all.Frontends {
 			fronts = append(fronts, f)
 		}
-		slices.SortFunc(fronts, func(a, b overlaynet.Frontend) int { return strings.Compare(a.String(), b.String()) })
+		slices.SortFunc(fronts, func(a, b desired.Frontend) int { return strings.Compare(a.String(), b.String()) })
 		for _, f := range fronts {
 			to := all.Frontends[f]
 			c.Frontends[f] = slices.Clone(to[:rapid.IntRange(0, len(to)).Draw(rt, f.String())])
 			c.Sticky[f] = rapid.Bool().Draw(rt, "sticky "+f.String())
 		}
-		virtuals := make([]overlaynet.Virtual, 0, len(all.Virtuals))
+		virtuals := make([]datapath.Virtual, 0, len(all.Virtuals))
 		for v := range all.Virtuals {
 			virtuals = append(virtuals, v)
 		}
-		slices.SortFunc(virtuals, func(a, b overlaynet.Virtual) int { return a.Addr.Compare(b.Addr) })
+		slices.SortFunc(virtuals, func(a, b datapath.Virtual) int { return a.Addr.Compare(b.Addr) })
 		for _, v := range virtuals {
 			to := all.Virtuals[v].Backends
 			switch n := rapid.IntRange(-1, len(to)).Draw(rt, v.Addr.String()); n {
 			case -1:
 				c.Virtuals[v] = nil
 			default:
-				c.Virtuals[v] = &overlaynet.Pool{Backends: slices.Clone(to[:n]), Sticky: rapid.Bool().Draw(rt, "sticky "+v.Addr.String())}
+				c.Virtuals[v] = &desired.Pool{Backends: slices.Clone(to[:n]), Sticky: rapid.Bool().Draw(rt, "sticky "+v.Addr.String())}
 			}
 		}
-		for a := range all.Locals {
-			c.Locals[a] = rapid.Bool().Draw(rt, a.String())
+		for a := range all.Hairpins {
+			c.Hairpins[a] = rapid.Bool().Draw(rt, a.String())
 		}
 		c.Inbound.Port = rapid.SampledFrom([]uint16{0, 4789, 8472}).Draw(rt, "port")
 		for a := range all.Inbound.Peers {
@@ -276,7 +278,7 @@ func TestConcurrentChanges(t *testing.T) {
 	for i := range 50 {
 		go func() {
 			f := front("tcp", fmt.Sprintf("0.0.0.0:%d", 1000+i))
-			errs <- r.Apply(ctx, overlaynet.Change{Frontends: map[overlaynet.Frontend][]overlaynet.Backend{f: backs("10.1.0.2:80")}})
+			errs <- r.Apply(ctx, datapath.Change{Frontends: map[desired.Frontend][]desired.Backend{f: backs("10.1.0.2:80")}})
 		}()
 	}
 	for range 50 {

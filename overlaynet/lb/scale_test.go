@@ -7,16 +7,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/datapath"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/lb"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
 
 // many is a node with 1,000 services of 5 backends each in 20 networks, and 200
 // published ports.
-func many() overlaynet.Change {
-	c := overlaynet.Change{Segments: map[string]*overlaynet.Segment{}, Virtuals: map[overlaynet.Virtual]*overlaynet.Pool{},
-		Frontends: map[overlaynet.Frontend][]overlaynet.Backend{}, Locals: map[netip.Addr]bool{}}
+func many() datapath.Change {
+	c := datapath.Change{Segments: map[string]*desired.Segment{}, Virtuals: map[datapath.Virtual]*desired.Pool{},
+		Frontends: map[desired.Frontend][]desired.Backend{}, Hairpins: map[netip.Addr]bool{}}
 	for n := range 20 {
 		s := segment(fmt.Sprint("n", n), fmt.Sprintf("10.%d.0.1/16", n+1))
 		s.Virtual = []netip.Prefix{netip.MustParsePrefix(fmt.Sprintf("10.%d.0.0/16", 100+n))}
@@ -25,7 +26,7 @@ func many() overlaynet.Change {
 	for i := range 1000 {
 		c.Virtuals[manyVirtual(i)] = manyPool(i, 5)
 		for _, b := range c.Virtuals[manyVirtual(i)].Backends {
-			c.Locals[b.Addr] = true
+			c.Hairpins[b.Addr] = true
 		}
 		if i < 200 {
 			c.Frontends[front("tcp", fmt.Sprintf("0.0.0.0:%d", 20000+i))] = backs(fmt.Sprintf("10.1.%d.2:80", i), fmt.Sprintf("10.1.%d.3:80", i))
@@ -34,15 +35,15 @@ func many() overlaynet.Change {
 	return c
 }
 
-func manyVirtual(i int) overlaynet.Virtual {
+func manyVirtual(i int) datapath.Virtual {
 	n := i % 20
-	return overlaynet.Virtual{Network: fmt.Sprint("n", n), Addr: netip.AddrFrom4([4]byte{10, byte(100 + n), byte(i / 250), byte(i%250 + 1)})}
+	return datapath.Virtual{Network: fmt.Sprint("n", n), Addr: netip.AddrFrom4([4]byte{10, byte(100 + n), byte(i / 250), byte(i%250 + 1)})}
 }
 
-func manyPool(i, backends int) *overlaynet.Pool {
-	p := &overlaynet.Pool{}
+func manyPool(i, backends int) *desired.Pool {
+	p := &desired.Pool{}
 	for b := range backends {
-		p.Backends = append(p.Backends, overlaynet.Backend{Addr: netip.AddrFrom4([4]byte{10, byte(i%20 + 1), byte(i / 20), byte(b + 2)})})
+		p.Backends = append(p.Backends, desired.Backend{Addr: netip.AddrFrom4([4]byte{10, byte(i%20 + 1), byte(i / 20), byte(b + 2)})})
 	}
 	return p
 }
@@ -75,12 +76,12 @@ func TestThousandServices(t *testing.T) {
 		t.Error("written anew, the table is another")
 	}
 	nettest.Run(t, "nft", "flush", "ruleset")
-	one := map[overlaynet.Virtual]*overlaynet.Pool{manyVirtual(7): manyPool(7, 4)}
-	nettest.Must(t, r.Apply(ctx, overlaynet.Change{Virtuals: one})) // whoever changes first finds out, and heals it
+	one := map[datapath.Virtual]*desired.Pool{manyVirtual(7): manyPool(7, 4)}
+	nettest.Must(t, r.Apply(ctx, datapath.Change{Virtuals: one})) // whoever changes first finds out, and heals it
 	if repaired, err := r.Check(ctx); repaired || err != nil {
 		t.Fatalf("after a change: %v, %v", repaired, err)
 	}
-	gone := overlaynet.Change{Segments: map[string]*overlaynet.Segment{}, Frontends: map[overlaynet.Frontend][]overlaynet.Backend{}}
+	gone := datapath.Change{Segments: map[string]*desired.Segment{}, Frontends: map[desired.Frontend][]desired.Backend{}}
 	for id := range many().Segments {
 		gone.Segments[id] = nil
 	}
@@ -121,6 +122,6 @@ func benchmarkOneChange(b *testing.B, sticky bool) {
 	for i := 0; b.Loop(); i++ {
 		p := manyPool(7, 4+i%2)
 		p.Sticky = sticky
-		nettest.Must(b, r.Apply(ctx, overlaynet.Change{Virtuals: map[overlaynet.Virtual]*overlaynet.Pool{manyVirtual(7): p}}))
+		nettest.Must(b, r.Apply(ctx, datapath.Change{Virtuals: map[datapath.Virtual]*desired.Pool{manyVirtual(7): p}}))
 	}
 }

@@ -11,7 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/datapath"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
 
@@ -49,7 +50,7 @@ func TestVirtualAddressLeadsToTheService(t *testing.T) {
 	}
 	// A service of one network is nowhere else, and one that was is nowhere.
 	nettest.WantAsk(t, "direct", client.path, "tcp", at(web.v4, 80), "c3 "+client.v4.String())
-	l.apply(overlaynet.Change{Virtuals: map[overlaynet.Virtual]*overlaynet.Pool{{Network: "net1", Addr: v4}: nil}})
+	l.apply(datapath.Change{Virtuals: map[datapath.Virtual]*desired.Pool{{Network: "net1", Addr: v4}: nil}})
 	wantRefused(t, "a service that is gone", client, "tcp", at(v4, 80))
 	if repaired, err := l.rules.Check(context.Background()); repaired || err != nil {
 		t.Errorf("check: %v, %v", repaired, err)
@@ -151,11 +152,11 @@ func TestStickyClients(t *testing.T) {
 	published := front("tcp", "0.0.0.0:8080")
 	publish := func(to ...box) {
 		l.serve(1, 1, true, to...)
-		var backs []overlaynet.Backend
+		var backs []desired.Backend
 		for _, b := range to {
-			backs = append(backs, overlaynet.Backend{Addr: b.v4, Port: 80})
+			backs = append(backs, desired.Backend{Addr: b.v4, Port: 80})
 		}
-		l.apply(overlaynet.Change{Frontends: map[overlaynet.Frontend][]overlaynet.Backend{published: backs}, Sticky: map[overlaynet.Frontend]bool{published: true}})
+		l.apply(datapath.Change{Frontends: map[desired.Frontend][]desired.Backend{published: backs}, Sticky: map[desired.Frontend]bool{published: true}})
 	}
 	for what, x := range map[string]struct {
 		addr string
@@ -236,7 +237,7 @@ func TestEmptyPoolRefuses(t *testing.T) {
 		open4 = append(open4, c)
 	}
 	l.serve(1, 1, false)
-	nettest.Must(t, l.links.Forget(context.Background(), overlaynet.Flows{Addrs: []netip.Addr{web.v4, web.v6}}))
+	nettest.Must(t, l.links.Forget(context.Background(), datapath.Flows{Addrs: []netip.Addr{web.v4, web.v6}}))
 	for i, v := range []netip.Addr{v4, v6} {
 		wantRefused(t, "new", client, "tcp", at(v, 80))
 		wantRefused(t, "new", client, "udp", at(v, 80))
@@ -306,7 +307,7 @@ func TestForgottenConnections(t *testing.T) {
 		serveEcho(t, b)
 	}
 	forget := func() {
-		nettest.Must(t, l.links.Forget(context.Background(), overlaynet.Flows{Addrs: []netip.Addr{web.v4, web.v6, other.v4, other.v6}}))
+		nettest.Must(t, l.links.Forget(context.Background(), datapath.Flows{Addrs: []netip.Addr{web.v4, web.v6, other.v4, other.v6}}))
 	}
 	v4, v6 := vip(1, 1)
 	for _, v := range []netip.Addr{v4, v6} {

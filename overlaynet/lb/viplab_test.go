@@ -16,6 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/datapath"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/lb"
 	"github.com/dhow-project/dhow/overlaynet/link"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
@@ -51,15 +53,15 @@ func newVIPLab(t testing.TB) *vipLab {
 	return l
 }
 
-func (l *vipLab) segment(n int) *overlaynet.Segment {
-	return &overlaynet.Segment{
+func (l *vipLab) segment(n int) *desired.Segment {
+	return &desired.Segment{
 		ID: fmt.Sprint("net", n), Name: fmt.Sprint("net", n), Bridge: overlaynet.Mark(l.dir) + fmt.Sprint("b", n), Masquerade: true, Internal: n == 9,
 		Gateways: []netip.Prefix{netip.MustParsePrefix(fmt.Sprintf("10.%d.0.1/24", n)), netip.MustParsePrefix(fmt.Sprintf("fd%02d::1/64", n))},
 		Virtual:  []netip.Prefix{netip.MustParsePrefix(fmt.Sprintf("10.%d.9.0/24", n)), netip.MustParsePrefix(fmt.Sprintf("fd%02d:0:0:9::/112", n))},
 	}
 }
 
-func (l *vipLab) apply(c overlaynet.Change) {
+func (l *vipLab) apply(c datapath.Change) {
 	l.t.Helper()
 	nettest.Must(l.t, l.rules.Apply(context.Background(), c))
 }
@@ -71,21 +73,21 @@ func (l *vipLab) run(n, c int) box {
 	ctx := context.Background()
 	nettest.Must(l.t, l.links.SetSegment(ctx, *s))
 	b := box{name: fmt.Sprint("c", c), v4: netip.MustParseAddr(fmt.Sprintf("10.%d.0.%d", n, c)), v6: netip.MustParseAddr(fmt.Sprintf("fd%02d::%x", n, c))}
-	p := overlaynet.Plug{
-		Segment: *s, Host: fmt.Sprintf("%sv%d.%d", overlaynet.Mark(l.dir), n, c), Interface: "eth0", MAC: overlaynet.MAC(b.v4),
+	p := desired.Plug{
+		Segment: *s, Host: fmt.Sprintf("%sv%d.%d", overlaynet.Mark(l.dir), n, c), Interface: "eth0", MAC: desired.MAC(b.v4),
 		Addrs: []netip.Prefix{netip.PrefixFrom(b.v4, 24), netip.PrefixFrom(b.v6, 64)},
 	}
 	if !s.Internal {
 		p.Gateway4, p.Gateway6 = s.Gateways[0].Addr(), s.Gateways[1].Addr()
 	}
 	var err error
-	b.path, err = l.links.SetSandbox(ctx, fmt.Sprintf("n%dc%d", n, c), []overlaynet.Plug{p})
+	b.path, err = l.links.SetSandbox(ctx, fmt.Sprintf("n%dc%d", n, c), []desired.Plug{p})
 	nettest.Must(l.t, err)
 	l.t.Cleanup(func() { _ = unix.Unmount(b.path, unix.MNT_DETACH) })
 	for _, network := range []string{"tcp", "udp4", "udp6"} {
 		nettest.Serve(l.t, b.path, b.name, network, ":80")
 	}
-	l.apply(overlaynet.Change{Segments: map[string]*overlaynet.Segment{s.ID: s}, Locals: map[netip.Addr]bool{b.v4: true, b.v6: true}})
+	l.apply(datapath.Change{Segments: map[string]*desired.Segment{s.ID: s}, Hairpins: map[netip.Addr]bool{b.v4: true, b.v6: true}})
 	return b
 }
 
@@ -98,13 +100,13 @@ func vip(n, i int) (v4, v6 netip.Addr) {
 func (l *vipLab) serve(n, i int, sticky bool, to ...box) {
 	l.t.Helper()
 	v4, v6 := vip(n, i)
-	p4, p6 := &overlaynet.Pool{Sticky: sticky}, &overlaynet.Pool{Sticky: sticky}
+	p4, p6 := &desired.Pool{Sticky: sticky}, &desired.Pool{Sticky: sticky}
 	for _, b := range to {
-		p4.Backends = append(p4.Backends, overlaynet.Backend{Addr: b.v4})
-		p6.Backends = append(p6.Backends, overlaynet.Backend{Addr: b.v6})
+		p4.Backends = append(p4.Backends, desired.Backend{Addr: b.v4})
+		p6.Backends = append(p6.Backends, desired.Backend{Addr: b.v6})
 	}
 	id := l.segment(n).ID
-	l.apply(overlaynet.Change{Virtuals: map[overlaynet.Virtual]*overlaynet.Pool{{Network: id, Addr: v4}: p4, {Network: id, Addr: v6}: p6}})
+	l.apply(datapath.Change{Virtuals: map[datapath.Virtual]*desired.Pool{{Network: id, Addr: v4}: p4, {Network: id, Addr: v6}: p6}})
 }
 
 func at(a netip.Addr, port uint16) string { return netip.AddrPortFrom(a, port).String() }

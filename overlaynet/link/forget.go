@@ -10,12 +10,12 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/datapath"
 )
 
 // Forget drops tracked connections, with one pass over the table of each
 // family that is concerned.
-func (l *Links) Forget(_ context.Context, f overlaynet.Flows) error {
+func (l *Links) Forget(_ context.Context, f datapath.Flows) error {
 	m := forgotten{addrs: map[netip.Addr]bool{}, udp: map[netip.Addr]bool{}, ports: map[uint16][]netip.Addr{}}
 	touched := map[netlink.InetFamily]bool{}
 	note := func(a netip.Addr) { touched[netlink.InetFamily(family(a))] = true }

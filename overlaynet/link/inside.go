@@ -8,7 +8,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // via is a route of a sandbox through a gateway of one of its networks.
@@ -19,7 +19,7 @@ type via struct {
 
 // virtuals are the routes to a segment's virtual addresses, by way of the
 // gateway in the subnet of the sandbox's address, also in internal networks.
-func virtuals(p overlaynet.Plug) (out []via) {
+func virtuals(p desired.Plug) (out []via) {
 	for _, v := range p.Segment.Virtual {
 		if gw := gatewayOf(p, v.Addr().Is4()); gw.IsValid() {
 			out = append(out, via{v, gw})
@@ -28,7 +28,7 @@ func virtuals(p overlaynet.Plug) (out []via) {
 	return out
 }
 
-func gatewayOf(p overlaynet.Plug, v4 bool) netip.Addr {
+func gatewayOf(p desired.Plug, v4 bool) netip.Addr {
 	for _, g := range p.Segment.Gateways {
 		for _, a := range p.Addrs {
 			if g.Addr().Is4() == v4 && g.Masked() == a.Masked() {
@@ -51,7 +51,7 @@ func routeVia(index int, r via) *nl.NetlinkRequest {
 	return req
 }
 
-func (sp *space) addVirtuals(p overlaynet.Plug, index int) (steps []step) {
+func (sp *space) addVirtuals(p desired.Plug, index int) (steps []step) {
 	for _, r := range virtuals(p) {
 		steps = append(steps, step{"add route " + r.to.String(), routeVia(index, r), []unix.Errno{unix.EEXIST}})
 	}
@@ -59,7 +59,7 @@ func (sp *space) addVirtuals(p overlaynet.Plug, index int) (steps []step) {
 }
 
 // furnished notes that a plug has the routes that it should have now.
-func (l *Links) furnished(p overlaynet.Plug) {
+func (l *Links) furnished(p desired.Plug) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.routes[p.Host] = fmt.Sprint(virtuals(p))
@@ -68,7 +68,7 @@ func (l *Links) furnished(p overlaynet.Plug) {
 // lags tells whether the inside of a plug has to be looked at: its network has
 // got other virtual addresses or another MTU, or it is from before our start.
 // The host's end changes its MTU last, so it tells for both.
-func (l *Links) lags(p overlaynet.Plug, host state) bool {
+func (l *Links) lags(p desired.Plug, host state) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return p.Segment.MTU > 0 && host.mtu != p.Segment.MTU || l.routes[p.Host] != fmt.Sprint(virtuals(p))
@@ -76,7 +76,7 @@ func (l *Links) lags(p overlaynet.Plug, host state) bool {
 
 // furnish gives plugs of a living sandbox the routes and the MTU of their
 // networks. An interface that the container has removed or renamed is its own business.
-func (l *Links) furnish(path string, plugs []overlaynet.Plug) error {
+func (l *Links) furnish(path string, plugs []desired.Plug) error {
 	if len(plugs) == 0 {
 		return nil
 	}

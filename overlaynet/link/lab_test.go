@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/link"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
@@ -59,13 +60,13 @@ func TestMain(m *testing.M) {
 // order is one call of Links.
 type order struct {
 	Op      string
-	Segment overlaynet.Segment
-	Remotes []overlaynet.Remote
+	Segment desired.Segment
+	Remotes []desired.Remote
 	ID      string
 	IDs     []string
-	Plugs   []overlaynet.Plug
+	Plugs   []desired.Plug
 	Addrs   []netip.Addr
-	All     []overlaynet.Segment
+	All     []desired.Segment
 }
 
 type answer struct {
@@ -114,7 +115,7 @@ func (o order) obey(l *link.Links, woken chan struct{}) (a answer, err error) {
 	case "reset":
 		err = l.Reset(ctx, o.IDs, o.Addrs)
 	case "sweep":
-		sandboxes := map[string][]overlaynet.Plug{}
+		sandboxes := map[string][]desired.Plug{}
 		for _, id := range o.IDs {
 			sandboxes[id] = o.Plugs
 		}
@@ -225,8 +226,8 @@ type wire struct {
 }
 
 // segment is the network on the host.
-func (h *host) segment(w wire) overlaynet.Segment {
-	s := overlaynet.Segment{ID: fmt.Sprint("net", w.n), Name: fmt.Sprint("net", w.n), Bridge: fmt.Sprintf("%sb%d", h.mark, w.n), MTU: w.mtu, Separate: w.separate}
+func (h *host) segment(w wire) desired.Segment {
+	s := desired.Segment{ID: fmt.Sprint("net", w.n), Name: fmt.Sprint("net", w.n), Bridge: fmt.Sprintf("%sb%d", h.mark, w.n), MTU: w.mtu, Separate: w.separate}
 	if !w.no4 {
 		s.Gateways = append(s.Gateways, netip.MustParsePrefix(fmt.Sprintf("10.%d.0.1/16", w.n)))
 		if !w.noVirtual {
@@ -243,14 +244,14 @@ func (h *host) segment(w wire) overlaynet.Segment {
 		w.vni = uint32(4096 + w.n)
 	}
 	if !w.noTunnelHere {
-		s.Tunnel = &overlaynet.Tunnel{Device: fmt.Sprintf("%sx%d", h.mark, w.n), VNI: w.vni, Port: 4789, Local: h.addr(w.underlay6)}
+		s.Tunnel = &desired.Tunnel{Device: fmt.Sprintf("%sx%d", h.mark, w.n), VNI: w.vni, Port: 4789, Local: h.addr(w.underlay6)}
 	}
 	return s
 }
 
 // plug is container c of the host in the network.
-func (h *host) plug(w wire, c int) overlaynet.Plug {
-	p := overlaynet.Plug{Segment: h.segment(w), Host: fmt.Sprintf("%sv%d.%d", h.mark, w.n, c), Interface: fmt.Sprint("eth", w.n), MAC: macOf(h.n, c)}
+func (h *host) plug(w wire, c int) desired.Plug {
+	p := desired.Plug{Segment: h.segment(w), Host: fmt.Sprintf("%sv%d.%d", h.mark, w.n, c), Interface: fmt.Sprint("eth", w.n), MAC: macOf(h.n, c)}
 	for _, g := range p.Segment.Gateways {
 		p.Addrs = append(p.Addrs, netip.PrefixFrom(addrOf(g, h.n, c), g.Bits()))
 		if g.Addr().Is4() {
@@ -273,9 +274,9 @@ func addrOf(gateway netip.Prefix, host, c int) netip.Addr {
 }
 
 // remote is container c of the host as other hosts see it.
-func (h *host) remote(w wire, c int) overlaynet.Remote {
+func (h *host) remote(w wire, c int) desired.Remote {
 	p := h.plug(w, c)
-	r := overlaynet.Remote{MAC: p.MAC, Via: h.addr(w.underlay6)}
+	r := desired.Remote{MAC: p.MAC, Via: h.addr(w.underlay6)}
 	for _, a := range p.Addrs {
 		r.Addrs = append(r.Addrs, a.Addr())
 	}
@@ -312,7 +313,7 @@ func (x *lab) connect(w wire, per int) (boxes []box) {
 		h.do(order{Op: "segment", Segment: h.segment(w)})
 		for c := range per {
 			b := box{h, w, c + 2, ""}
-			b.path = h.do(order{Op: "sandbox", ID: fmt.Sprintf("n%dc%d", w.n, b.c), Plugs: []overlaynet.Plug{h.plug(w, b.c)}}).Path
+			b.path = h.do(order{Op: "sandbox", ID: fmt.Sprintf("n%dc%d", w.n, b.c), Plugs: []desired.Plug{h.plug(w, b.c)}}).Path
 			boxes = append(boxes, b)
 		}
 	}
@@ -336,7 +337,7 @@ func (b box) settle(addr string) {
 func (x *lab) tell(w wire, boxes ...box) {
 	x.t.Helper()
 	for _, h := range x.hosts {
-		var list []overlaynet.Remote
+		var list []desired.Remote
 		for _, b := range boxes {
 			if b.host != h {
 				list = append(list, b.host.remote(w, b.c))

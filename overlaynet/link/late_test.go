@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
 
@@ -60,28 +60,28 @@ func TestOwnChangesAreNoDamage(t *testing.T) {
 	watch := listenLate(t)
 	must := func(errs ...error) { t.Helper(); nettest.Must(t, errors.Join(errs...)) }
 
-	s := overlaynet.Segment{ID: "net", Name: "net", Bridge: l.mark + "b", MTU: 1450, Tunnel: &overlaynet.Tunnel{Device: l.mark + "x", VNI: 4097, Port: 4789, Local: netip.MustParseAddr("127.0.0.1")}}
+	s := desired.Segment{ID: "net", Name: "net", Bridge: l.mark + "b", MTU: 1450, Tunnel: &desired.Tunnel{Device: l.mark + "x", VNI: 4097, Port: 4789, Local: netip.MustParseAddr("127.0.0.1")}}
 	s.Gateways = []netip.Prefix{netip.MustParsePrefix("10.1.0.1/16"), netip.MustParsePrefix("fd01::1/64")}
-	remotes := func(n int, via string) (list []overlaynet.Remote) {
+	remotes := func(n int, via string) (list []desired.Remote) {
 		for i := range n {
 			a := netip.AddrFrom4([4]byte{10, 1, 9, byte(i)})
-			list = append(list, overlaynet.Remote{MAC: overlaynet.MAC(a), Via: netip.MustParseAddr(via), Addrs: []netip.Addr{a}})
+			list = append(list, desired.Remote{MAC: desired.MAC(a), Via: netip.MustParseAddr(via), Addrs: []netip.Addr{a}})
 		}
 		return list
 	}
-	p := overlaynet.Plug{Segment: s, Host: l.mark + "v", Interface: "eth0", MAC: "02:42:0a:01:00:02", Addrs: []netip.Prefix{netip.MustParsePrefix("10.1.0.2/16"), netip.MustParsePrefix("fd01::2/64")}, Gateway4: s.Gateways[0].Addr()}
+	p := desired.Plug{Segment: s, Host: l.mark + "v", Interface: "eth0", MAC: "02:42:0a:01:00:02", Addrs: []netip.Prefix{netip.MustParsePrefix("10.1.0.2/16"), netip.MustParsePrefix("fd01::2/64")}, Gateway4: s.Gateways[0].Addr()}
 	bare := s
 	bare.Tunnel = nil
 	for range 2 { // each thing goes, and is there again
 		must(l.SetSegment(ctx, s), l.SetRemotes(ctx, s, remotes(20, "192.0.2.7")), l.SetRemotes(ctx, s, remotes(20, "192.0.2.8")), l.SetRemotes(ctx, s, nil))
-		_, err := l.SetSandbox(ctx, "c", []overlaynet.Plug{p})
-		must(err, l.RemoveSandbox(ctx, "c", []overlaynet.Plug{p}))
+		_, err := l.SetSandbox(ctx, "c", []desired.Plug{p})
+		must(err, l.RemoveSandbox(ctx, "c", []desired.Plug{p}))
 		must(l.SetSegment(ctx, bare), l.SetRemotes(ctx, bare, nil), l.RemoveSegment(ctx, bare))
 	}
 	must(l.SetSegment(ctx, s), l.SetRemotes(ctx, s, remotes(5, "192.0.2.7")))
-	_, err := l.SetSandbox(ctx, "c", []overlaynet.Plug{p})
+	_, err := l.SetSandbox(ctx, "c", []desired.Plug{p})
 	must(err)
-	t.Cleanup(func() { _ = l.RemoveSandbox(ctx, "c", []overlaynet.Plug{p}) })
+	t.Cleanup(func() { _ = l.RemoveSandbox(ctx, "c", []desired.Plug{p}) })
 
 	m := meshOf(l, 3, 10)
 	m.VNI = 4096
@@ -93,7 +93,7 @@ func TestOwnChangesAreNoDamage(t *testing.T) {
 	x := moved.Peers[2]
 	x.Via = netip.MustParseAddr("192.0.9.9")
 	moved.Peers[2], moved.Routes[taskAddr(0)] = x, 4
-	for _, m := range []*overlaynet.Mesh{m, &less, m, &moved, m, nil, m} {
+	for _, m := range []*desired.Mesh{m, &less, m, &moved, m, nil, m} {
 		must(l.SetMesh(ctx, m))
 	}
 

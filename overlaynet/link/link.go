@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // Config of New.
@@ -99,7 +100,7 @@ func (l *Links) note(name string, there bool) {
 }
 
 // SetSandbox makes the namespace of id with these plugs.
-func (l *Links) SetSandbox(ctx context.Context, id string, plugs []overlaynet.Plug) (path string, err error) {
+func (l *Links) SetSandbox(ctx context.Context, id string, plugs []desired.Plug) (path string, err error) {
 	path = filepath.Join(l.dir, id)
 	if late, ok := l.intact(path, plugs); ok {
 		return path, l.furnish(path, late)
@@ -139,7 +140,7 @@ func (l *Links) SetSandbox(ctx context.Context, id string, plugs []overlaynet.Pl
 // intact tells whether everything is there, and puts ports back into their
 // bridges, which may be new ones, and up. What is right is only looked at. It
 // returns the plugs whose inside lags behind their networks.
-func (l *Links) intact(path string, plugs []overlaynet.Plug) (late []overlaynet.Plug, ok bool) {
+func (l *Links) intact(path string, plugs []desired.Plug) (late []desired.Plug, ok bool) {
 	if !mounted(path) {
 		return nil, false
 	}
@@ -163,7 +164,7 @@ func (l *Links) intact(path string, plugs []overlaynet.Plug) (late []overlaynet.
 }
 
 // plug makes one veth pair in its final place.
-func (l *Links) plug(sp *space, p overlaynet.Plug) error {
+func (l *Links) plug(sp *space, p desired.Plug) error {
 	master := l.host.index(p.Segment.Bridge)
 	if master == 0 {
 		return fmt.Errorf("bridge %s does not exist", p.Segment.Bridge)
@@ -198,7 +199,7 @@ func (l *Links) plug(sp *space, p overlaynet.Plug) error {
 // RemoveSandbox removes the namespace and its links. Removing the host's ends
 // at once, rather than waiting for the kernel to tear the namespace down,
 // makes the addresses free to use again when it returns.
-func (l *Links) RemoveSandbox(_ context.Context, id string, plugs []overlaynet.Plug) error {
+func (l *Links) RemoveSandbox(_ context.Context, id string, plugs []desired.Plug) error {
 	var names []string
 	for _, p := range plugs {
 		l.note(p.Host, false)
@@ -208,14 +209,14 @@ func (l *Links) RemoveSandbox(_ context.Context, id string, plugs []overlaynet.P
 }
 
 // Unplug takes one plug from a living sandbox.
-func (l *Links) Unplug(_ context.Context, _ string, p overlaynet.Plug) error {
+func (l *Links) Unplug(_ context.Context, _ string, p desired.Plug) error {
 	l.note(p.Host, false)
 	return l.remove(p.Host)
 }
 
 // Reroute sets the default routes of a living sandbox, and adds those to
 // virtual addresses that it lacks.
-func (l *Links) Reroute(_ context.Context, id string, plugs []overlaynet.Plug) error {
+func (l *Links) Reroute(_ context.Context, id string, plugs []desired.Plug) error {
 	sp, err := enter(filepath.Join(l.dir, id))
 	if err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/link"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 	"github.com/dhow-project/dhow/runtime"
@@ -39,7 +40,7 @@ func open(t testing.TB, dir string) *link.Links {
 
 // onSegment opens links of a node that is in one network, and returns them with
 // the mark of their names.
-func onSegment(t testing.TB, gateways ...string) (l *link.Links, mark string, seg overlaynet.Segment) {
+func onSegment(t testing.TB, gateways ...string) (l *link.Links, mark string, seg desired.Segment) {
 	t.Helper()
 	dir := t.TempDir()
 	l, mark = open(t, dir), overlaynet.Mark(dir)
@@ -48,16 +49,16 @@ func onSegment(t testing.TB, gateways ...string) (l *link.Links, mark string, se
 	return l, mark, seg
 }
 
-func segment(l string, gateways ...string) overlaynet.Segment {
-	s := overlaynet.Segment{ID: "net", Name: "net", Bridge: l}
+func segment(l string, gateways ...string) desired.Segment {
+	s := desired.Segment{ID: "net", Name: "net", Bridge: l}
 	for _, g := range gateways {
 		s.Gateways = append(s.Gateways, netip.MustParsePrefix(g))
 	}
 	return s
 }
 
-func plug(s overlaynet.Segment, mark string, n int) overlaynet.Plug {
-	return overlaynet.Plug{
+func plug(s desired.Segment, mark string, n int) desired.Plug {
+	return desired.Plug{
 		Segment: s, Host: fmt.Sprintf("%sv%d", mark, n), Interface: "eth0", MAC: fmt.Sprintf("02:42:0a:00:00:%02x", n),
 		Addrs:    []netip.Prefix{netip.MustParsePrefix(fmt.Sprintf("10.1.0.%d/24", n)), netip.MustParsePrefix(fmt.Sprintf("fd01::%x/64", n))},
 		Gateway4: netip.MustParseAddr("10.1.0.1"), Gateway6: netip.MustParseAddr("fd01::1"),
@@ -82,7 +83,7 @@ func TestSandbox(t *testing.T) {
 	p := plug(seg, mark, 7)
 	p.Addrs = append(p.Addrs, netip.MustParsePrefix("169.254.3.4/16"))
 	p.Sysctls = map[string]string{"net.ipv4.conf.eth0.arp_notify": "1"}
-	path, err := l.SetSandbox(ctx, "c7", []overlaynet.Plug{p})
+	path, err := l.SetSandbox(ctx, "c7", []desired.Plug{p})
 	nettest.Must(t, err)
 	for _, c := range []struct{ cmd, want string }{
 		{"ip addr show eth0", "inet 10.1.0.7/24"},
@@ -127,13 +128,13 @@ func TestReroute(t *testing.T) {
 	l, mark := open(t, dir), overlaynet.Mark(dir)
 	a, b := segment(mark+"b1", "10.1.0.1/24"), segment(mark+"b2", "10.2.0.1/24")
 	nettest.Must(t, errors.Join(l.SetSegment(ctx, a), l.SetSegment(ctx, b)))
-	pa := overlaynet.Plug{Segment: a, Host: mark + "va", Interface: "eth0", MAC: "02:00:00:00:00:01", Addrs: []netip.Prefix{netip.MustParsePrefix("10.1.0.2/24")}, Gateway4: netip.MustParseAddr("10.1.0.1")}
-	pb := overlaynet.Plug{Segment: b, Host: mark + "vb", Interface: "eth1", MAC: "02:00:00:00:00:02", Addrs: []netip.Prefix{netip.MustParsePrefix("10.2.0.2/24")}}
-	path, err := l.SetSandbox(ctx, "c", []overlaynet.Plug{pa, pb})
+	pa := desired.Plug{Segment: a, Host: mark + "va", Interface: "eth0", MAC: "02:00:00:00:00:01", Addrs: []netip.Prefix{netip.MustParsePrefix("10.1.0.2/24")}, Gateway4: netip.MustParseAddr("10.1.0.1")}
+	pb := desired.Plug{Segment: b, Host: mark + "vb", Interface: "eth1", MAC: "02:00:00:00:00:02", Addrs: []netip.Prefix{netip.MustParsePrefix("10.2.0.2/24")}}
+	path, err := l.SetSandbox(ctx, "c", []desired.Plug{pa, pb})
 	nettest.Must(t, err)
 	inside(t, path, "ip", "route", "add", "198.51.100.0/24", "via", "10.1.0.1")
 	pa.Gateway4, pb.Gateway4 = netip.Addr{}, netip.MustParseAddr("10.2.0.1")
-	nettest.Must(t, l.Reroute(ctx, "c", []overlaynet.Plug{pa, pb}))
+	nettest.Must(t, l.Reroute(ctx, "c", []desired.Plug{pa, pb}))
 	got := inside(t, path, "ip", "route")
 	if !strings.Contains(got, "default via 10.2.0.1 dev eth1") || strings.Count(got, "default") != 1 || !strings.Contains(got, "198.51.100.0/24") {
 		t.Errorf("got\n%s", got)
@@ -149,7 +150,7 @@ func TestSetRepairsAndOtherwiseWritesNothing(t *testing.T) {
 	dir := t.TempDir()
 	l, mark := open(t, dir), overlaynet.Mark(dir)
 	seg := segment(mark+"b", "10.1.0.1/24", "10.9.0.1/24", "fd01::1/64")
-	plugs := []overlaynet.Plug{plug(seg, mark, 7)}
+	plugs := []desired.Plug{plug(seg, mark, 7)}
 	set := func() {
 		t.Helper()
 		nettest.Must(t, l.SetSegment(ctx, seg))
@@ -205,7 +206,7 @@ func TestInsideIsLeftAlone(t *testing.T) {
 		return
 	}
 	l, mark, seg := onSegment(t, "10.1.0.1/24", "fd01::1/64")
-	plugs := []overlaynet.Plug{plug(seg, mark, 7)}
+	plugs := []desired.Plug{plug(seg, mark, 7)}
 	path, err := l.SetSandbox(ctx, "c7", plugs)
 	nettest.Must(t, err)
 	inside(t, path, "ip", "route", "replace", "default", "via", "10.1.0.99")
@@ -262,18 +263,18 @@ func TestBadPlugLeavesNothing(t *testing.T) {
 	seg := segment(mark+"b", "10.1.0.1/24", "fd01::1/64")
 	nettest.Must(t, l.SetSegment(ctx, seg))
 	before := linksOf(t)
-	bad := map[string]func(*overlaynet.Plug){
-		"mac":     func(p *overlaynet.Plug) { p.MAC = "01:00:00:00:00:01" }, // multicast
-		"gateway": func(p *overlaynet.Plug) { p.Gateway4 = netip.MustParseAddr("203.0.113.1") },
-		"bridge":  func(p *overlaynet.Plug) { p.Segment.Bridge = "none" },
-		"sysctl":  func(p *overlaynet.Plug) { p.Sysctls = map[string]string{"net.ipv4.conf.eth0.nonsense": "1"} },
-		"machine": func(p *overlaynet.Plug) { p.Sysctls = map[string]string{"kernel.printk_ratelimit": "5"} }, // as it is
+	bad := map[string]func(*desired.Plug){
+		"mac":     func(p *desired.Plug) { p.MAC = "01:00:00:00:00:01" }, // multicast
+		"gateway": func(p *desired.Plug) { p.Gateway4 = netip.MustParseAddr("203.0.113.1") },
+		"bridge":  func(p *desired.Plug) { p.Segment.Bridge = "none" },
+		"sysctl":  func(p *desired.Plug) { p.Sysctls = map[string]string{"net.ipv4.conf.eth0.nonsense": "1"} },
+		"machine": func(p *desired.Plug) { p.Sysctls = map[string]string{"kernel.printk_ratelimit": "5"} }, // as it is
 	}
 	for name, spoil := range bad {
 		good, p := plug(seg, mark, 7), plug(seg, mark, 8)
 		p.Interface = "eth1"
 		spoil(&p)
-		if path, err := l.SetSandbox(ctx, name, []overlaynet.Plug{good, p}); err == nil {
+		if path, err := l.SetSandbox(ctx, name, []desired.Plug{good, p}); err == nil {
 			t.Errorf("%s: got %s", name, path)
 		}
 		if after := linksOf(t); after != before {
@@ -306,14 +307,14 @@ func TestManyAtOnce(t *testing.T) {
 		nettest.Must(t, errors.Join(errs...))
 	}
 	each(func(i int) error {
-		_, err := l.SetSandbox(ctx, fmt.Sprint("c", i), []overlaynet.Plug{plug(seg, mark, i)})
+		_, err := l.SetSandbox(ctx, fmt.Sprint("c", i), []desired.Plug{plug(seg, mark, i)})
 		return err
 	})
 	for i := range 40 {
 		inside(t, filepath.Join(dir, "netns", fmt.Sprint("c", i+2)), "ip", "link", "show", "eth0")
 	}
 	each(func(i int) error {
-		return l.RemoveSandbox(ctx, fmt.Sprint("c", i), []overlaynet.Plug{plug(seg, mark, i)})
+		return l.RemoveSandbox(ctx, fmt.Sprint("c", i), []desired.Plug{plug(seg, mark, i)})
 	})
 	if after := linksOf(t); after != before {
 		t.Errorf("left\n%s", after)
@@ -328,13 +329,13 @@ func TestOneThatStaysHoldsUpNobody(t *testing.T) {
 	}
 	l, mark, seg := onSegment(t, "10.1.0.1/24", "fd01::1/64")
 	const many, bad = 20, 12
-	plugs := map[int][]overlaynet.Plug{}
+	plugs := map[int][]desired.Plug{}
 	for n := range many {
 		if n == bad { // the kernel removes no loopback interface
-			plugs[n] = []overlaynet.Plug{{Segment: seg, Host: "lo"}}
+			plugs[n] = []desired.Plug{{Segment: seg, Host: "lo"}}
 			continue
 		}
-		plugs[n] = []overlaynet.Plug{plug(seg, mark, n+2)}
+		plugs[n] = []desired.Plug{plug(seg, mark, n+2)}
 		_, err := l.SetSandbox(ctx, fmt.Sprint("c", n), plugs[n])
 		nettest.Must(t, err)
 	}

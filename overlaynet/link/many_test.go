@@ -9,24 +9,25 @@ import (
 	"time"
 
 	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
 
 // wide is a network with room for many; remotesOf are containers of it on ten nodes.
-func wide(mark string, n int) overlaynet.Segment {
+func wide(mark string, n int) desired.Segment {
 	s := segment(fmt.Sprintf("%sb%d", mark, n), fmt.Sprintf("10.%d.0.1/16", n), fmt.Sprintf("fd00:%d::1/64", n))
 	s.ID, s.MTU = fmt.Sprint("n", n), 1450
-	s.Tunnel = &overlaynet.Tunnel{Device: fmt.Sprintf("%sx%d", mark, n), VNI: uint32(5000 + n), Port: 4789, Local: netip.MustParseAddr("127.0.0.1")}
+	s.Tunnel = &desired.Tunnel{Device: fmt.Sprintf("%sx%d", mark, n), VNI: uint32(5000 + n), Port: 4789, Local: netip.MustParseAddr("127.0.0.1")}
 	return s
 }
 
-func remotesOf(s overlaynet.Segment, n int) (list []overlaynet.Remote) {
+func remotesOf(s desired.Segment, n int) (list []desired.Remote) {
 	for i := range n {
 		a := s.Gateways[0].Addr().As4()
 		a[2], a[3] = byte(1+i/250), byte(2+i%250)
 		b := s.Gateways[1].Addr().As16()
 		b[14], b[15] = a[2], a[3]
-		list = append(list, overlaynet.Remote{
+		list = append(list, desired.Remote{
 			Addrs: []netip.Addr{netip.AddrFrom4(a), netip.AddrFrom16(b)}, MAC: fmt.Sprintf("02:42:0a:%02x:%02x:%02x", a[1], a[2], a[3]),
 			Via: netip.AddrFrom4([4]byte{192, 0, 2, byte(10 + i%10)}),
 		})
@@ -85,7 +86,7 @@ func TestManyTunnels(t *testing.T) {
 	dir := t.TempDir()
 	l, mark := open(t, dir), overlaynet.Mark(dir)
 	const networks, each = 200, 25
-	all := func(what string, f func(s overlaynet.Segment) error) {
+	all := func(what string, f func(s desired.Segment) error) {
 		t.Helper()
 		start := time.Now()
 		for n := range networks {
@@ -93,10 +94,10 @@ func TestManyTunnels(t *testing.T) {
 		}
 		t.Logf("%d networks with %d remote containers each: %s: %v", networks, each, what, time.Since(start).Round(time.Millisecond))
 	}
-	all("made", func(s overlaynet.Segment) error { return l.SetSegment(ctx, s) })
-	all("remotes set", func(s overlaynet.Segment) error { return l.SetRemotes(ctx, s, remotesOf(s, each)) })
+	all("made", func(s desired.Segment) error { return l.SetSegment(ctx, s) })
+	all("remotes set", func(s desired.Segment) error { return l.SetRemotes(ctx, s, remotesOf(s, each)) })
 	before := l.Writes()
-	all("looked at", func(s overlaynet.Segment) error { return l.SetSegment(ctx, s) })
+	all("looked at", func(s desired.Segment) error { return l.SetSegment(ctx, s) })
 	if n := l.Writes() - before; n != 0 {
 		t.Errorf("%d writes to look", n)
 	}

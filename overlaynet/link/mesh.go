@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // mesh is what SetMesh keeps.
@@ -27,7 +27,7 @@ type mesh struct {
 // SetMesh makes the link between nodes as m says; nil removes it. Another
 // mesh than the last costs with the difference. The same one again is taken as
 // the wish to look: the kernel is read, and what somebody has changed put right.
-func (l *Links) SetMesh(_ context.Context, m *overlaynet.Mesh) error {
+func (l *Links) SetMesh(_ context.Context, m *desired.Mesh) error {
 	l.mesh.mu.Lock()
 	defer l.mesh.mu.Unlock()
 	if m == nil {
@@ -51,7 +51,7 @@ func (l *Links) SetMesh(_ context.Context, m *overlaynet.Mesh) error {
 }
 
 // repairMesh makes what the kernel has what is wanted; l.mesh.mu is held.
-func (l *Links) repairMesh(m *overlaynet.Mesh, want meshState) error {
+func (l *Links) repairMesh(m *desired.Mesh, want meshState) error {
 	l.mesh.sure, l.mesh.harmed = false, false
 	if err := l.meshSysctls(m, want); err != nil {
 		return fmt.Errorf("mesh: %w", err)
@@ -69,14 +69,14 @@ func (l *Links) repairMesh(m *overlaynet.Mesh, want meshState) error {
 
 // ensureMesh makes the device exist and be up, and returns its index. One that
 // cannot be put right is made anew.
-func (l *Links) ensureMesh(m *overlaynet.Mesh) (index int, made bool, err error) {
+func (l *Links) ensureMesh(m *desired.Mesh) (index int, made bool, err error) {
 	if !m.Local.IsValid() {
 		return 0, false, errors.New("this node has no address for traffic between containers")
 	}
 	if len(m.Addrs) == 0 {
 		return 0, false, errors.New("this node has no address on it")
 	}
-	address, err := net.ParseMAC(overlaynet.MAC(m.Addrs[0].Addr()))
+	address, err := net.ParseMAC(desired.MAC(m.Addrs[0].Addr()))
 	if err != nil {
 		return 0, false, err
 	}
@@ -114,7 +114,7 @@ func (l *Links) ensureMesh(m *overlaynet.Mesh) (index int, made bool, err error)
 // meshSysctls: nothing that arrives has the source that this node would send
 // to by the same way, so that must not be asked for; what this node's own
 // processes send to 127.0.0.1 comes back here.
-func (l *Links) meshSysctls(m *overlaynet.Mesh, want meshState) error {
+func (l *Links) meshSysctls(m *desired.Mesh, want meshState) error {
 	filter := "0"
 	if b, err := os.ReadFile("/proc/sys/net/ipv4/conf/all/rp_filter"); err == nil && strings.TrimSpace(string(b)) != "0" {
 		filter = "2" // the larger of both counts: any way back will do
@@ -152,7 +152,7 @@ func (l *Links) endMesh() error {
 		return fmt.Errorf("mesh: %w", err)
 	}
 	err = l.host.do(have.towards(meshState{}, 0)...)
-	device := overlaynet.MeshDevice(l.mark)
+	device := desired.MeshDevice(l.mark)
 	l.note(device, false)
 	if l.host.index(device) != 0 {
 		err = errors.Join(err, l.remove(device))

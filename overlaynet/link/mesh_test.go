@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
 
@@ -24,16 +24,16 @@ func openMesh(t testing.TB, dir string) *Links {
 }
 
 // meshOf is the mesh of node 1 of n+1, with so many tasks elsewhere.
-func meshOf(l *Links, peers, tasks int) *overlaynet.Mesh {
-	m := &overlaynet.Mesh{
-		Tunnel: overlaynet.Tunnel{Device: overlaynet.MeshDevice(l.mark), VNI: 4096, Port: 4789, Local: netip.MustParseAddr("192.0.2.1")},
+func meshOf(l *Links, peers, tasks int) *desired.Mesh {
+	m := &desired.Mesh{
+		Tunnel: desired.Tunnel{Device: desired.MeshDevice(l.mark), VNI: 4096, Port: 4789, Local: netip.MustParseAddr("192.0.2.1")},
 		MTU:    1430,
 		Addrs:  []netip.Prefix{netip.MustParsePrefix("10.255.0.1/16"), netip.MustParsePrefix("fd55::1/64")},
-		Peers:  map[uint16]overlaynet.MeshPeer{}, Routes: map[netip.Addr]uint16{},
+		Peers:  map[uint16]desired.MeshPeer{}, Routes: map[netip.Addr]uint16{},
 	}
 	for n := 2; n < peers+2; n++ {
 		a := []netip.Addr{netip.AddrFrom4([4]byte{10, 255, byte(n >> 8), byte(n)}), netip.MustParseAddr(fmt.Sprintf("fd55::%x", n))}
-		m.Peers[uint16(n)] = overlaynet.MeshPeer{Via: netip.AddrFrom4([4]byte{192, 0, 3, byte(n)}), Addrs: a, MAC: overlaynet.MAC(a[0])}
+		m.Peers[uint16(n)] = desired.MeshPeer{Via: netip.AddrFrom4([4]byte{192, 0, 3, byte(n)}), Addrs: a, MAC: desired.MAC(a[0])}
 	}
 	for i := range tasks {
 		m.Routes[taskAddr(i)] = uint16(2 + i%peers)
@@ -50,7 +50,7 @@ func taskAddr(i int) netip.Addr {
 }
 
 // wantMesh compares the kernel with what m asks for.
-func wantMesh(t *testing.T, l *Links, m *overlaynet.Mesh, when string) {
+func wantMesh(t *testing.T, l *Links, m *desired.Mesh, when string) {
 	t.Helper()
 	want, err := l.meshWant(m)
 	nettest.Must(t, err)
@@ -75,7 +75,7 @@ func wantMesh(t *testing.T, l *Links, m *overlaynet.Mesh, when string) {
 	}
 }
 
-func setMesh(t *testing.T, l *Links, m *overlaynet.Mesh) (writes uint64) {
+func setMesh(t *testing.T, l *Links, m *desired.Mesh) (writes uint64) {
 	t.Helper()
 	before := l.Writes()
 	nettest.Must(t, l.SetMesh(context.Background(), m))
@@ -107,17 +107,17 @@ func TestMeshChangesCostTheDifference(t *testing.T) {
 	for _, c := range []struct {
 		what   string
 		writes uint64
-		change func(*overlaynet.Mesh)
+		change func(*desired.Mesh)
 	}{
-		{"a task more", 1, func(m *overlaynet.Mesh) { m.Routes[taskAddr(6000)] = 7 }},
-		{"a task moves", 1, func(m *overlaynet.Mesh) { m.Routes[taskAddr(6000)] = 8 }},
-		{"a task less", 1, func(m *overlaynet.Mesh) { delete(m.Routes, taskAddr(6000)) }},
-		{"a peer's address", 2, func(m *overlaynet.Mesh) {
+		{"a task more", 1, func(m *desired.Mesh) { m.Routes[taskAddr(6000)] = 7 }},
+		{"a task moves", 1, func(m *desired.Mesh) { m.Routes[taskAddr(6000)] = 8 }},
+		{"a task less", 1, func(m *desired.Mesh) { delete(m.Routes, taskAddr(6000)) }},
+		{"a peer's address", 2, func(m *desired.Mesh) {
 			p := m.Peers[9]
 			p.Via = netip.MustParseAddr("192.0.9.9")
 			m.Peers[9] = p
 		}},
-		{"an IPv6 address of a task", 1, func(m *overlaynet.Mesh) { m.Routes[taskAddr(6001)] = 7 }},
+		{"an IPv6 address of a task", 1, func(m *desired.Mesh) { m.Routes[taskAddr(6001)] = 7 }},
 	} {
 		next := *m
 		next.Routes, next.Peers = maps.Clone(m.Routes), maps.Clone(m.Peers)
@@ -284,7 +284,7 @@ func TestMeshWithBadPeers(t *testing.T) {
 	}
 	l := openMesh(t, t.TempDir())
 	m := meshOf(l, 2, 2)
-	m.Peers[5000] = overlaynet.MeshPeer{Via: netip.MustParseAddr("192.0.2.50"), Addrs: []netip.Addr{netip.MustParseAddr("10.255.19.136")}, MAC: "02:42:0a:ff:13:88"}
+	m.Peers[5000] = desired.MeshPeer{Via: netip.MustParseAddr("192.0.2.50"), Addrs: []netip.Addr{netip.MustParseAddr("10.255.19.136")}, MAC: "02:42:0a:ff:13:88"}
 	err := l.SetMesh(context.Background(), m)
 	if err == nil || !strings.Contains(err.Error(), "numbers 1 to 4095") {
 		t.Errorf("got %v", err)

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // meshState is what belongs to the mesh beside its device, as data: wanted, or
@@ -81,7 +82,7 @@ func ownsTable(mark string, table uint32) bool { return table>>12 == meshTable(m
 
 // meshWant is what m asks for. A peer that cannot be part of it is left out,
 // and the error says why.
-func (l *Links) meshWant(m *overlaynet.Mesh) (meshState, error) {
+func (l *Links) meshWant(m *desired.Mesh) (meshState, error) {
 	s := newMeshState()
 	var errs []error
 	for _, a := range m.Addrs {
@@ -107,7 +108,7 @@ func (l *Links) meshWant(m *overlaynet.Mesh) (meshState, error) {
 // addRules adds those of one family. Packets without our bit, nearly all, pass
 // one rule. No mark outlives the packet filter's last hook, so that the outer
 // packets of tunnels, which inherit it, are never caught here.
-func (s meshState) addRules(mark string, v6 bool, peers map[uint16]overlaynet.MeshPeer) {
+func (s meshState) addRules(mark string, v6 bool, peers map[uint16]desired.MeshPeer) {
 	first := meshPriority(mark)
 	s.rules[meshRule{v6: v6, priority: first, mask: overlaynet.MeshMark, target: first + 3}] = true
 	s.rules[meshRule{v6: v6, priority: first + 1, mark: overlaynet.MeshMark, mask: overlaynet.MeshMask, table: meshTable(mark, 0)}] = true
@@ -121,7 +122,7 @@ func (s meshState) addRules(mark string, v6 bool, peers map[uint16]overlaynet.Me
 	s.rules[meshRule{v6: v6, priority: first + 3}] = true
 }
 
-func (s meshState) addPeer(mark string, n uint16, p overlaynet.MeshPeer) error {
+func (s meshState) addPeer(mark string, n uint16, p desired.MeshPeer) error {
 	hw, err := net.ParseMAC(p.MAC)
 	switch {
 	case err != nil || len(hw) != len(mac{}):

@@ -7,7 +7,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 const (
@@ -26,7 +26,7 @@ func flagsUp() *nl.IfInfomsg {
 
 // newVeth makes both ends at once: the host's in the bridge, the other in the
 // namespace nsfd with its name and MAC.
-func newVeth(p overlaynet.Plug, master, nsfd int) (*nl.NetlinkRequest, error) {
+func newVeth(p desired.Plug, master, nsfd int) (*nl.NetlinkRequest, error) {
 	mac, err := net.ParseMAC(p.MAC)
 	if err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func joinBridge(index, master int) *nl.NetlinkRequest {
 
 // newBridge makes a bridge that is up, with a MAC of its own: one borrowed
 // from its ports would change with them.
-func newBridge(s overlaynet.Segment) *nl.NetlinkRequest {
+func newBridge(s desired.Segment) *nl.NetlinkRequest {
 	req := nl.NewNetlinkRequest(unix.RTM_NEWLINK, unix.NLM_F_CREATE|unix.NLM_F_EXCL)
 	req.AddData(nl.NewIfInfomsg(unix.AF_UNSPEC))
 	req.AddData(nl.NewRtAttr(unix.IFLA_IFNAME, nul(s.Bridge)))
@@ -136,7 +136,7 @@ func filtered(data *nl.RtAttr, v6 bool) {
 	data.AddRtAttr(nl.IFLA_BR_NF_CALL_IP6TABLES, flag(v6))
 }
 
-func bridgeMAC(s overlaynet.Segment) []byte { return macFor(s.Bridge) }
+func bridgeMAC(s desired.Segment) []byte { return macFor(s.Bridge) }
 
 // macFor is a hardware address for a link that nobody gave one, the same each time.
 func macFor(name string) []byte {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/link"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
@@ -20,7 +21,7 @@ func TestInterfaceWithDots(t *testing.T) {
 	p := plug(seg, mark, 7)
 	p.Interface = "web.1"
 	p.Sysctls = map[string]string{"net.ipv4.conf.web.1.arp_notify": "1"}
-	path, err := l.SetSandbox(ctx, "c7", []overlaynet.Plug{p})
+	path, err := l.SetSandbox(ctx, "c7", []desired.Plug{p})
 	nettest.Must(t, err)
 	got := inside(t, path, "sh", "-c", "ip -o addr show web.1; cat /proc/sys/net/ipv4/conf/web.1/arp_notify")
 	if !strings.Contains(got, "10.1.0.7/24") || !strings.Contains(got, "fd01::7/64") || !strings.HasSuffix(got, "\n1\n") {
@@ -39,10 +40,10 @@ func TestHalfMadePlug(t *testing.T) {
 	nettest.Must(t, err)
 	bad := plug(seg, mark, 7)
 	bad.Gateway4 = netip.MustParseAddr("203.0.113.1")
-	if _, err := l.SetSandbox(ctx, "c7", []overlaynet.Plug{bad}); err == nil {
+	if _, err := l.SetSandbox(ctx, "c7", []desired.Plug{bad}); err == nil {
 		t.Error("a gateway outside the subnet was taken")
 	}
-	path, err := l.SetSandbox(ctx, "c7", []overlaynet.Plug{plug(seg, mark, 7)})
+	path, err := l.SetSandbox(ctx, "c7", []desired.Plug{plug(seg, mark, 7)})
 	nettest.Must(t, err)
 	if got := inside(t, path, "ip", "route"); !strings.Contains(got, "default via 10.1.0.1") {
 		t.Errorf("got\n%s", got)
@@ -58,13 +59,13 @@ func TestSeveralDamagesAtOnce(t *testing.T) {
 	dir := t.TempDir()
 	l, mark := open(t, dir), overlaynet.Mark(dir)
 	one, two := segment(mark+"b1", "10.1.0.1/24"), segment(mark+"b2", "10.2.0.1/24")
-	a := overlaynet.Plug{Segment: one, Host: mark + "va", Interface: "eth0", MAC: "02:00:00:00:00:01", Addrs: []netip.Prefix{netip.MustParsePrefix("10.1.0.2/24")}}
-	b := overlaynet.Plug{Segment: two, Host: mark + "vb", Interface: "eth1", MAC: "02:00:00:00:00:02", Addrs: []netip.Prefix{netip.MustParsePrefix("10.2.0.2/24")}}
+	a := desired.Plug{Segment: one, Host: mark + "va", Interface: "eth0", MAC: "02:00:00:00:00:01", Addrs: []netip.Prefix{netip.MustParsePrefix("10.1.0.2/24")}}
+	b := desired.Plug{Segment: two, Host: mark + "vb", Interface: "eth1", MAC: "02:00:00:00:00:02", Addrs: []netip.Prefix{netip.MustParsePrefix("10.2.0.2/24")}}
 	set := func() (path string) {
 		t.Helper()
 		nettest.Must(t, l.SetSegment(ctx, one))
 		nettest.Must(t, l.SetSegment(ctx, two))
-		path, err := l.SetSandbox(ctx, "c", []overlaynet.Plug{a, b})
+		path, err := l.SetSandbox(ctx, "c", []desired.Plug{a, b})
 		nettest.Must(t, err)
 		return path
 	}

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // remotes is what leads to a segment's containers on other nodes.
@@ -37,7 +37,7 @@ type aim[T any] struct {
 }
 
 // remotesOf returns what is kept of a segment, made when first asked for.
-func (l *Links) remotesOf(s overlaynet.Segment) *remotes {
+func (l *Links) remotesOf(s desired.Segment) *remotes {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r := l.remotes[s.Bridge]
@@ -51,7 +51,7 @@ func (l *Links) remotesOf(s overlaynet.Segment) *remotes {
 // SetRemotes makes these, and no others, the segment's containers on other
 // nodes. SetSegment must have made its tunnel. Only what has changed since the
 // last call is told to the kernel; what else differs there SetSegment repairs.
-func (l *Links) SetRemotes(_ context.Context, s overlaynet.Segment, list []overlaynet.Remote) error {
+func (l *Links) SetRemotes(_ context.Context, s desired.Segment, list []desired.Remote) error {
 	r := l.remotesOf(s)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -78,7 +78,7 @@ func (l *Links) SetRemotes(_ context.Context, s overlaynet.Segment, list []overl
 
 // want notes what is wanted and returns the steps that lead there from what
 // was; r.mu is held. Of two with one address the later one counts.
-func (r *remotes) want(list []overlaynet.Remote) (steps []step, err error) {
+func (r *remotes) want(list []desired.Remote) (steps []step, err error) {
 	r.round++
 	hosts, ways := 0, 0
 	for _, x := range list {
@@ -180,7 +180,7 @@ func (l *Links) repairRemotes(r *remotes) error {
 
 // setTunnel makes the segment's tunnel exist, or go, and what leads to its
 // remote containers be as SetRemotes has said.
-func (l *Links) setTunnel(s overlaynet.Segment, bridge int) error {
+func (l *Links) setTunnel(s desired.Segment, bridge int) error {
 	l.mu.Lock()
 	r := l.remotes[s.Bridge]
 	l.mu.Unlock()
@@ -252,7 +252,7 @@ func (l *Links) endTunnel(r *remotes, bridge int) error {
 
 // endRemotes forgets what is kept of a segment and returns the names of its
 // tunnel's device, if there may be one.
-func (l *Links) endRemotes(s overlaynet.Segment) (names []string) {
+func (l *Links) endRemotes(s desired.Segment) (names []string) {
 	l.mu.Lock()
 	r := l.remotes[s.Bridge]
 	delete(l.remotes, s.Bridge)

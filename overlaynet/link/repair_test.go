@@ -8,13 +8,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
 
 // see is everything that a host has of a network, but what comes and goes by
 // itself; the numbers of links are left out.
-func (h *host) see(s overlaynet.Segment) string {
+func (h *host) see(s desired.Segment) string {
 	return h.sh(`for l in %[1]s %[2]s; do ip -d -o link show $l 2>/dev/null | sed -E 's/^[0-9]+: //; s/(hello|gc|tcn|topology_change)_timer +[0-9.]+//g; s/ageing_timer [0-9.]+//' || true; done
 		ip -o addr show dev %[1]s 2>/dev/null | sed -E 's/^[0-9]+: //' | sort || true
 		{ ip route show dev %[1]s; ip -6 route show dev %[1]s; ip neigh show dev %[1]s nud permanent; } 2>/dev/null | sed 's/ linkdown//' | sort || true
@@ -69,7 +69,7 @@ func TestTunnelsAreRepaired(t *testing.T) {
 		}
 		h.do(order{Op: "segment", Segment: s})
 		for _, b := range boxes[:2] {
-			h.do(order{Op: "sandbox", ID: fmt.Sprintf("n1c%d", b.c), Plugs: []overlaynet.Plug{h.plug(w, b.c)}})
+			h.do(order{Op: "sandbox", ID: fmt.Sprintf("n1c%d", b.c), Plugs: []desired.Plug{h.plug(w, b.c)}})
 		}
 		if n := h.do(order{Op: "writes"}).N - before; (n == 0) != (damage == "") {
 			t.Errorf("%q: %d writes", damage, n)
@@ -91,7 +91,7 @@ func TestTunnelsAreRepaired(t *testing.T) {
 
 // sent is how many frames the host's tunnel has sent. Those for nobody do not
 // count: the bridge's own reports of multicast groups end in the device.
-func (h *host) sent(s overlaynet.Segment) (n int) {
+func (h *host) sent(s desired.Segment) (n int) {
 	var links []struct {
 		Stats64 struct {
 			Tx struct{ Packets int }
@@ -166,14 +166,14 @@ func TestMovedContainer(t *testing.T) {
 	moved := func(n int) box {
 		to := x.hosts[n]
 		p.Host, p.Segment = fmt.Sprintf("%svm", to.mark), to.segment(w)
-		path := to.do(order{Op: "sandbox", ID: "moved", Plugs: []overlaynet.Plug{p}}).Path
+		path := to.do(order{Op: "sandbox", ID: "moved", Plugs: []desired.Plug{p}}).Path
 		b := box{to, w, old.c, path}
 		b.settle(old.addr(true))
 		return b
 	}
 	tell := func(at *host) {
 		for _, h := range x.hosts {
-			list := []overlaynet.Remote{}
+			list := []desired.Remote{}
 			for _, b := range []box{asker, third} {
 				if b.host != h {
 					list = append(list, b.host.remote(w, b.c))
@@ -197,11 +197,11 @@ func TestMovedContainer(t *testing.T) {
 		}
 	}
 	check(old, "first")
-	x.hosts[1].do(order{Op: "no sandbox", ID: "n1c2", Plugs: []overlaynet.Plug{old.host.plug(w, old.c)}})
+	x.hosts[1].do(order{Op: "no sandbox", ID: "n1c2", Plugs: []desired.Plug{old.host.plug(w, old.c)}})
 	there := moved(2)
 	tell(x.hosts[2])
 	check(there, "second")
-	x.hosts[2].do(order{Op: "no sandbox", ID: "moved", Plugs: []overlaynet.Plug{p}})
+	x.hosts[2].do(order{Op: "no sandbox", ID: "moved", Plugs: []desired.Plug{p}})
 	there = moved(0) // where the asker is
 	tell(x.hosts[0])
 	check(there, "third")
@@ -220,18 +220,18 @@ func TestTunnelsLeaveNoTrace(t *testing.T) {
 	before := all()
 	w := wire{n: 1, v6: true, mtu: 1450}
 	s := h.segment(w)
-	list := []overlaynet.Remote{{MAC: macOf(9, 9), Addrs: []netip.Addr{addrOf(s.Gateways[0], 9, 9)}, Via: h.addr(false)}}
+	list := []desired.Remote{{MAC: macOf(9, 9), Addrs: []netip.Addr{addrOf(s.Gateways[0], 9, 9)}, Via: h.addr(false)}}
 	make := func() {
 		t.Helper()
 		h.do(order{Op: "segment", Segment: s})
-		h.do(order{Op: "sandbox", ID: "c", Plugs: []overlaynet.Plug{h.plug(w, 2)}})
+		h.do(order{Op: "sandbox", ID: "c", Plugs: []desired.Plug{h.plug(w, 2)}})
 		h.do(order{Op: "remotes", Segment: s, Remotes: list})
 	}
 	bare := s
 	bare.Tunnel = nil
 	for name, end := range map[string]func(){
 		"segment goes": func() {
-			h.do(order{Op: "no sandbox", ID: "c", Plugs: []overlaynet.Plug{h.plug(w, 2)}})
+			h.do(order{Op: "no sandbox", ID: "c", Plugs: []desired.Plug{h.plug(w, 2)}})
 			h.do(order{Op: "no segment", Segment: s})
 		},
 		"tunnel goes first": func() {
@@ -240,12 +240,12 @@ func TestTunnelsLeaveNoTrace(t *testing.T) {
 				t.Errorf("the tunnel or what is behind it is left:\n%s", out)
 			}
 			h.do(order{Op: "remotes", Segment: bare})
-			h.do(order{Op: "no sandbox", ID: "c", Plugs: []overlaynet.Plug{h.plug(w, 2)}})
+			h.do(order{Op: "no sandbox", ID: "c", Plugs: []desired.Plug{h.plug(w, 2)}})
 			h.do(order{Op: "no segment", Segment: bare})
 		},
 		"swept": func() { h.do(order{Op: "sweep"}) },
 		"only the tunnel is swept": func() {
-			h.do(order{Op: "sweep", All: []overlaynet.Segment{bare}, IDs: []string{"c"}, Plugs: []overlaynet.Plug{h.plug(w, 2)}})
+			h.do(order{Op: "sweep", All: []desired.Segment{bare}, IDs: []string{"c"}, Plugs: []desired.Plug{h.plug(w, 2)}})
 			if out := h.sh("ip -o link"); strings.Contains(out, s.Tunnel.Device) || !strings.Contains(out, s.Bridge) {
 				t.Errorf("after sweeping the tunnel:\n%s", out)
 			}
@@ -268,20 +268,20 @@ func TestDamageIsNoticed(t *testing.T) {
 	h := newLab(t, 1).hosts[0]
 	w := wire{n: 1, v6: true, mtu: 1450}
 	s := h.segment(w)
-	remotes := func(n int, via netip.Addr) (list []overlaynet.Remote) {
+	remotes := func(n int, via netip.Addr) (list []desired.Remote) {
 		for c := range n {
-			list = append(list, overlaynet.Remote{MAC: macOf(9, c), Via: via, Addrs: []netip.Addr{addrOf(s.Gateways[0], 9, c), addrOf(s.Gateways[1], 9, c)}})
+			list = append(list, desired.Remote{MAC: macOf(9, c), Via: via, Addrs: []netip.Addr{addrOf(s.Gateways[0], 9, c), addrOf(s.Gateways[1], 9, c)}})
 		}
 		return list
 	}
 	h.do(order{Op: "segment", Segment: s})
 	far, other := netip.MustParseAddr("192.0.2.7"), netip.MustParseAddr("192.0.2.8")
-	for _, list := range [][]overlaynet.Remote{remotes(50, far), remotes(20, other), nil, remotes(300, far), remotes(10, far)} {
+	for _, list := range [][]desired.Remote{remotes(50, far), remotes(20, other), nil, remotes(300, far), remotes(10, far)} {
 		h.do(order{Op: "remotes", Segment: s, Remotes: list})
 		h.do(order{Op: "segment", Segment: s})
 	}
-	h.do(order{Op: "sandbox", ID: "c", Plugs: []overlaynet.Plug{h.plug(w, 2)}})
-	h.do(order{Op: "no sandbox", ID: "c", Plugs: []overlaynet.Plug{h.plug(w, 2)}})
+	h.do(order{Op: "sandbox", ID: "c", Plugs: []desired.Plug{h.plug(w, 2)}})
+	h.do(order{Op: "no sandbox", ID: "c", Plugs: []desired.Plug{h.plug(w, 2)}})
 	ip, mac := remotes(4, far)[3].Addrs, macOf(9, 3)
 	for i, damage := range []string{
 		"ip link set lo up", // none: what came before is heard of by the time the next is

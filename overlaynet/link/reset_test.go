@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
 
@@ -27,7 +28,7 @@ func TestConnectionsToNobodyEnd(t *testing.T) {
 	nettest.Must(t, l.SetSegment(ctx, seg))
 	paths := map[int]string{}
 	for _, n := range []int{2, 3, 4} {
-		path, err := l.SetSandbox(ctx, fmt.Sprint("c", n), []overlaynet.Plug{plug(seg, mark, n)})
+		path, err := l.SetSandbox(ctx, fmt.Sprint("c", n), []desired.Plug{plug(seg, mark, n)})
 		nettest.Must(t, err)
 		paths[n] = path
 	}

@@ -9,14 +9,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/runtime"
 )
 
 // SetSegment makes the bridge exist with its addresses and its tunnel to other
 // nodes, and the node forward.
 // What is there is looked at, not written again.
-func (l *Links) SetSegment(_ context.Context, s overlaynet.Segment) error {
+func (l *Links) SetSegment(_ context.Context, s desired.Segment) error {
 	l.note(s.Bridge, true)
 	st := l.host.link(s.Bridge)
 	if st.index != 0 && !l.owns(s.Bridge, st) {
@@ -121,7 +121,7 @@ func keepUplinksLearning() error {
 }
 
 // RemoveSegment removes the bridge and its tunnel.
-func (l *Links) RemoveSegment(_ context.Context, s overlaynet.Segment) error {
+func (l *Links) RemoveSegment(_ context.Context, s desired.Segment) error {
 	l.note(s.Bridge, false)
 	names := l.endRemotes(s)
 	if st := l.host.link(s.Bridge); st.index != 0 && l.owns(s.Bridge, st) {

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 var none netip.Addr
@@ -151,7 +151,7 @@ func bind(fd int, path string) error {
 }
 
 // configure gives the inner end its addresses, routes and sysctls.
-func (sp *space) configure(p overlaynet.Plug) error {
+func (sp *space) configure(p desired.Plug) error {
 	index := sp.sock.index(p.Interface)
 	if index == 0 {
 		return fmt.Errorf("interface %s did not appear", p.Interface)
@@ -176,7 +176,7 @@ func (sp *space) configure(p overlaynet.Plug) error {
 	return sp.writeSysctls(p.Interface, p.Sysctls)
 }
 
-func (sp *space) routes(p overlaynet.Plug, index int, ignore []unix.Errno) (steps []step) {
+func (sp *space) routes(p desired.Plug, index int, ignore []unix.Errno) (steps []step) {
 	for _, gw := range []netip.Addr{p.Gateway4, p.Gateway6} {
 		if gw.IsValid() {
 			steps = append(steps, step{"add default route " + gw.String(), defaultRoute(index, gw, family(gw), false), ignore})

@@ -9,7 +9,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // state is what is looked at before something is repaired.
@@ -103,7 +103,7 @@ func parseLink(b []byte) (st state) {
 
 // missingOf returns the steps that put right what a bridge lacks: being up,
 // its MTU, the packet filter's eyes, its addresses, and the routes to its subnets.
-func (k *sock) missingOf(s overlaynet.Segment, st state) (steps []step, err error) {
+func (k *sock) missingOf(s desired.Segment, st state) (steps []step, err error) {
 	if s.MTU > 0 && st.mtu != s.MTU {
 		steps = append(steps, step{"set mtu of " + s.Bridge, setMTU(st.index, s.MTU), nil})
 	}
@@ -136,7 +136,7 @@ func (k *sock) missingOf(s overlaynet.Segment, st state) (steps []step, err erro
 }
 
 // linkLocal is the address that derives from the bridge's MAC (RFC 4291, appendix A).
-func linkLocal(s overlaynet.Segment) netip.Prefix {
+func linkLocal(s desired.Segment) netip.Prefix {
 	mac := bridgeMAC(s)
 	a := [16]byte{0: 0xfe, 1: 0x80, 8: mac[0] ^ 2, 9: mac[1], 10: mac[2], 11: 0xff, 12: 0xfe, 13: mac[3], 14: mac[4], 15: mac[5]}
 	return netip.PrefixFrom(netip.AddrFrom16(a), 64)

@@ -12,14 +12,14 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // Sweep removes every link whose name begins with our mark and every
 // namespace under our run directory that is not named here.
-func (l *Links) Sweep(_ context.Context, segments []overlaynet.Segment, sandboxes map[string][]overlaynet.Plug) error {
-	keep := map[string]bool{overlaynet.MeshDevice(l.mark): true} // SetMesh removes it
-	unsure := map[int]bool{}                                     // bridges whose tunnels are not known yet
+func (l *Links) Sweep(_ context.Context, segments []desired.Segment, sandboxes map[string][]desired.Plug) error {
+	keep := map[string]bool{desired.MeshDevice(l.mark): true} // SetMesh removes it
+	unsure := map[int]bool{}                                  // bridges whose tunnels are not known yet
 	for _, s := range segments {
 		keep[s.Bridge] = true
 		if index := l.host.index(s.Bridge); s.Keep && index != 0 {

@@ -8,13 +8,13 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 // newVXLAN makes a VXLAN device that learns nothing and asks nobody: it knows
 // what it is told. master 0: it is no port of a bridge; address nil: it has one
 // of its name.
-func newVXLAN(t overlaynet.Tunnel, mtu, master int, address []byte) *nl.NetlinkRequest {
+func newVXLAN(t desired.Tunnel, mtu, master int, address []byte) *nl.NetlinkRequest {
 	req := nl.NewNetlinkRequest(unix.RTM_NEWLINK, unix.NLM_F_CREATE|unix.NLM_F_EXCL)
 	req.AddData(nl.NewIfInfomsg(unix.AF_UNSPEC))
 	req.AddData(nl.NewRtAttr(unix.IFLA_IFNAME, nul(t.Device)))
@@ -49,13 +49,13 @@ func newVXLAN(t overlaynet.Tunnel, mtu, master int, address []byte) *nl.NetlinkR
 }
 
 // matches tells whether a device can stay: its identity cannot be changed.
-func (v vxlan) matches(t overlaynet.Tunnel) bool {
+func (v vxlan) matches(t desired.Tunnel) bool {
 	return v == vxlan{vni: t.VNI, port: t.Port, local: t.Local}
 }
 
 // ensureTunnel makes the device of a segment exist as a port of its bridge,
 // and returns its index. One that cannot be put right is made anew.
-func (l *Links) ensureTunnel(s overlaynet.Segment, bridge int) (int, error) {
+func (l *Links) ensureTunnel(s desired.Segment, bridge int) (int, error) {
 	t := *s.Tunnel
 	if !t.Local.IsValid() {
 		return 0, fmt.Errorf("tunnel %s: this node has no address for traffic between containers", t.Device)
@@ -93,7 +93,7 @@ func (l *Links) ensureTunnel(s overlaynet.Segment, bridge int) (int, error) {
 
 // makeTunnel makes the device. One of ours with the same number may stand in the
 // way, of a network that went while no daemon ran: it goes.
-func (l *Links) makeTunnel(t overlaynet.Tunnel, mtu, master int, address []byte) error {
+func (l *Links) makeTunnel(t desired.Tunnel, mtu, master int, address []byte) error {
 	steps := []step{{"create " + t.Device, newVXLAN(t, mtu, master, address), nil}, {"mark " + t.Device, setAlias(t.Device, l.alias()), nil},
 		{"bare " + t.Device, noAddress(t.Device), []unix.Errno{unix.EAFNOSUPPORT}}}
 	err := l.host.do(steps...)
@@ -117,7 +117,7 @@ func (l *Links) makeTunnel(t overlaynet.Tunnel, mtu, master int, address []byte)
 }
 
 // inUse says more of the two errors that other programs cause.
-func inUse(t overlaynet.Tunnel, err error) error {
+func inUse(t desired.Tunnel, err error) error {
 	switch {
 	case errors.Is(err, unix.EEXIST):
 		return fmt.Errorf("%w: another program on this machine uses VXLAN number %d on UDP port %d: give the cluster another range or port", err, t.VNI, t.Port)

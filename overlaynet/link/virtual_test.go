@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/overlaynet/link"
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
@@ -113,7 +114,7 @@ func TestSandboxesFollowTheirNetwork(t *testing.T) {
 	dir := t.TempDir()
 	l, mark := open(t, dir), overlaynet.Mark(dir)
 	seg := segment(mark+"b", "10.1.0.1/24", "fd01::1/64")
-	seg.Tunnel = &overlaynet.Tunnel{Device: mark + "x", VNI: 5000, Port: 4789, Local: netip.MustParseAddr("127.0.0.1")}
+	seg.Tunnel = &desired.Tunnel{Device: mark + "x", VNI: 5000, Port: 4789, Local: netip.MustParseAddr("127.0.0.1")}
 	path := ""
 	set := func(l *link.Links) {
 		t.Helper()
@@ -121,7 +122,7 @@ func TestSandboxesFollowTheirNetwork(t *testing.T) {
 		p := plug(seg, mark, 7)
 		p.Gateway4, p.Gateway6 = netip.Addr{}, netip.Addr{} // as in an internal network
 		var err error
-		path, err = l.SetSandbox(ctx, "c7", []overlaynet.Plug{p})
+		path, err = l.SetSandbox(ctx, "c7", []desired.Plug{p})
 		nettest.Must(t, err)
 	}
 	want := func(mtu int, routes ...string) {

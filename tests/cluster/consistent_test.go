@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/dhow-project/dhow/api"
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/stack"
 	"github.com/dhow-project/dhow/tests/netlab"
 )
@@ -277,7 +277,7 @@ func macOf(e stack.Endpoint) string {
 	}
 	for _, s := range []string{e.IPv4, e.IPv6} {
 		if a, err := netip.ParseAddr(s); err == nil {
-			return overlaynet.MAC(a)
+			return desired.MAC(a)
 		}
 	}
 	return ""

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/desired"
 	"github.com/dhow-project/dhow/stack"
 	"github.com/dhow-project/dhow/tests/netlab"
 )
@@ -193,7 +193,7 @@ func (w *world) front(f facts, proto string, p stack.Port, pool []stack.Endpoint
 func (w *world) meshWanted(f facts, h *netlab.Host) {
 	for _, n := range w.nodes {
 		four, six := w.meshAddr(n.number, false), w.meshAddr(n.number, true)
-		mac := overlaynet.MAC(netip.MustParseAddr(four))
+		mac := desired.MAC(netip.MustParseAddr(four))
 		if n.host == h {
 			f.add("mesh: %s from %s", mac, h.Addr)
 			f.add("mesh: has %s", four)

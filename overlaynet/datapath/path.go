@@ -1,0 +1,189 @@
+package datapath
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/dhow-project/dhow/overlaynet/desired"
+)
+
+// Update holds the desired states that may have changed.
+type Update struct {
+	Networks []*desired.Network       // only networks between Create and Remove
+	Ports    map[string]desired.Ports // by service, or by the ID of a sandbox without one
+	Ingress  *desired.Ingress         // nil: unchanged or not known
+}
+
+// Config of New.
+type Config struct {
+	Links  Links
+	Names  Names
+	Rules  Rules
+	Reaper *Reaper
+	// Changes returns what has changed since its last call. The Path calls it
+	// under its own lock, so an older state never overwrites a newer one.
+	Changes func() Update
+}
+
+// Path keeps the drivers in step with the desired state. It is safe for
+// concurrent use, but calls of Create and Remove for one network must not overlap.
+type Path struct {
+	cfg Config
+
+	mu      sync.Mutex               // guards the fields below
+	bridges map[string]*bridge       // by network ID
+	pending map[string]*bridge       // those whose state is not fully applied
+	ports   map[string]desired.Ports // states that are not applied yet
+	ingress *desired.Ingress         // the latest state; nil: not known
+	mesh    *desired.Ingress         // the state that Links has; nil: not known
+	filter  filter
+}
+
+// filter holds the states that Rules has.
+type filter struct {
+	networks map[string]*desired.Network
+	ports    map[string]desired.Ports
+	ingress  *desired.Ingress
+}
+
+func emptyFilter() filter {
+	return filter{map[string]*desired.Network{}, map[string]desired.Ports{}, &desired.Ingress{}}
+}
+
+// New returns a Path that has touched nothing yet.
+func New(c Config) *Path {
+	return &Path{cfg: c, bridges: map[string]*bridge{}, pending: map[string]*bridge{}, ports: map[string]desired.Ports{}, filter: emptyFilter()}
+}
+
+// Sync applies all changes. It returns the error of the rules, which concerns
+// every caller, apart from those of single networks and the mesh.
+func (p *Path) Sync(ctx context.Context) (links, rules error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.pullLocked()
+	var done []string
+	for _, id := range slices.Sorted(maps.Keys(p.pending)) {
+		b := p.pending[id]
+		err := errors.Join(b.syncLinks(ctx, p.cfg.Links), b.syncZone(p.cfg.Names))
+		b.syncRecords(p.cfg.Names, p.cfg.Links.BridgeFilter())
+		if err == nil {
+			done = append(done, id)
+		}
+		links = errors.Join(links, err)
+	}
+	links = errors.Join(links, p.syncMeshLocked(ctx))
+	if err := p.syncRulesLocked(ctx); err != nil {
+		return links, err
+	}
+	for _, id := range done {
+		delete(p.pending, id)
+	}
+	return links, nil
+}
+
+// RepairLinks has Links compare every bridge and the mesh with the kernel. That
+// includes idle bridges, which must be intact when their next container arrives.
+func (p *Path) RepairLinks(ctx context.Context) error {
+	p.mu.Lock()
+	p.pullLocked()
+	p.mesh = nil
+	errs := []error{p.syncMeshLocked(ctx)}
+	ids := slices.Sorted(maps.Keys(p.bridges))
+	p.mu.Unlock()
+	for _, id := range ids {
+		p.mu.Lock() // for one bridge at a time, so that containers can start in between
+		if b := p.bridges[id]; b != nil {
+			b.segment = nil
+			errs = append(errs, b.syncSegment(ctx, p.cfg.Links))
+		}
+		p.mu.Unlock()
+	}
+	return errors.Join(errs...)
+}
+
+// ClearRules removes all rules, including those of an earlier process. It is
+// meant for a node that has no sandboxes and publishes no ports.
+func (p *Path) ClearRules(ctx context.Context) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.filter = emptyFilter()
+	return p.cfg.Rules.Clear(ctx)
+}
+
+// Warnings explains what this host lacks for this data path.
+func (p *Path) Warnings() []string {
+	if p.cfg.Links.BridgeFilter() {
+		return nil
+	}
+	return []string{"the kernel module br_netfilter is missing: names of services lead to their containers instead of to virtual addresses; `modprobe br_netfilter` loads it"}
+}
+
+func (p *Path) pullLocked() {
+	u := p.cfg.Changes()
+	for _, n := range u.Networks {
+		b := p.bridges[n.Segment.ID]
+		b.want = n
+		p.pending[n.Segment.ID] = b
+	}
+	maps.Copy(p.ports, u.Ports)
+	p.ingress = cmp.Or(u.Ingress, p.ingress)
+}
+
+func (p *Path) syncMeshLocked(ctx context.Context) error {
+	if p.ingress == p.mesh {
+		return nil
+	}
+	if p.mesh == nil || !p.mesh.SameMesh(p.ingress) {
+		if err := p.cfg.Links.SetMesh(ctx, p.ingress.Mesh()); err != nil {
+			p.mesh = nil
+			return fmt.Errorf("mesh for published ports: %w", err)
+		}
+	}
+	p.mesh = p.ingress
+	return nil
+}
+
+func (p *Path) syncRulesLocked(ctx context.Context) error {
+	t := transaction{virtual: p.cfg.Links.BridgeFilter()}
+	for id, b := range p.pending {
+		t.network(id, cmp.Or(p.filter.networks[id], noNetwork), b.want, b.resolvers)
+	}
+	for group, want := range p.ports {
+		t.ports(p.filter.ports[group], want)
+	}
+	ingress := cmp.Or(p.ingress, p.filter.ingress)
+	t.ingress(p.filter.ingress, ingress)
+	if err := p.commit(ctx, &t); err != nil {
+		return err
+	}
+	for id, b := range p.pending {
+		p.filter.networks[id] = b.want
+	}
+	for group, want := range p.ports {
+		if len(want.Published) == 0 {
+			delete(p.filter.ports, group)
+		} else {
+			p.filter.ports[group] = want
+		}
+	}
+	clear(p.ports)
+	p.filter.ingress = ingress
+	return nil
+}
+
+// commit changes the rules before it has connections ended. In the other order,
+// a client that reconnects could reach the same dead backend again.
+func (p *Path) commit(ctx context.Context, t *transaction) error {
+	if !t.empty() {
+		if err := p.cfg.Rules.Apply(ctx, t.Change); err != nil {
+			return err
+		}
+	}
+	p.cfg.Reaper.add(t.stale, len(t.stale.gone) > 0)
+	return nil
+}
