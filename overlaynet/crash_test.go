@@ -83,7 +83,8 @@ func TestKilledAtAnyMoment(t *testing.T) {
 				}
 				seen[a] = r.ID
 			}
-			if plugs++; e.Network == "tiny" {
+			plugs++
+			if e.Network == "tiny" {
 				tiny++
 			}
 		}

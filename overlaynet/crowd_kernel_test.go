@@ -170,7 +170,8 @@ func (w *throng) end(id, node string) {
 	delete(w.here, id)
 	for _, a := range w.nets {
 		if e, ok := a.tasks[id]; ok {
-			if delete(a.tasks, id); node != "" {
+			delete(a.tasks, id)
+			if node != "" {
 				e.Node, e.Up = node, true
 				a.tasks[id] = e
 			}
@@ -233,7 +234,8 @@ func TestCrowd(t *testing.T) {
 			w.change()
 		}
 		w.publish()
-		if done += burst; done >= 350 && !w.calm {
+		done += burst
+		if done >= 350 && !w.calm {
 			w.compare("after most changes")
 			w.calm = true
 		}

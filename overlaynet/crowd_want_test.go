@@ -26,7 +26,8 @@ func nodeAddr(prefix, node string) string { return prefix + strings.TrimPrefix(n
 func (w *throng) serving(a *area, service string) (all []string) {
 	var ready []string
 	note := func(addr string, is bool) {
-		if all = append(all, addr); is {
+		all = append(all, addr)
+		if is {
 			ready = append(ready, addr)
 		}
 	}
@@ -103,7 +104,8 @@ func (w *throng) wantMesh(say func(string, ...any)) {
 		service := (&area{index: i}).service(0)
 		var all, ready []string
 		note := func(addr string, is bool) {
-			if all = append(all, addr+":80"); is {
+			all = append(all, addr+":80")
+			if is {
 				ready = append(ready, addr+":80")
 			}
 		}
@@ -125,7 +127,8 @@ func (w *throng) wantMesh(say func(string, ...any)) {
 		if len(ready) > 0 {
 			all = ready
 		}
-		if slices.Sort(all); len(all) > 0 {
+		slices.Sort(all)
+		if len(all) > 0 {
 			say("published %d %v", 20000+i, all)
 		}
 	}

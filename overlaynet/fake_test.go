@@ -142,7 +142,8 @@ func (k fakeLinks) Sweep(context.Context, []desired.Segment, map[string][]desire
 
 func (k fakeLinks) SetRemotes(_ context.Context, s desired.Segment, list []desired.Remote) error {
 	return k.call("SetRemotes", func() {
-		if delete(k.picture.remotes, s.ID); len(list) > 0 {
+		delete(k.picture.remotes, s.ID)
+		if len(list) > 0 {
 			k.picture.remotes[s.ID] = list
 		}
 	})

@@ -201,7 +201,8 @@ func TestIPAMConfig(t *testing.T) {
 	var last *overlaynet.Connected
 	for i := range 8 {
 		c := n.connect(overlaynet.Sandbox{ID: fmt.Sprint("c", i), Attachments: on("n")})
-		if got = append(got, ip(c, 0)); i == 0 {
+		got = append(got, ip(c, 0))
+		if i == 0 {
 			serve(t, c.NetNS, "first", "tcp", ":80")
 		}
 		last = c

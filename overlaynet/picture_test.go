@@ -45,7 +45,8 @@ func newPicture() picture {
 
 func (p *rules) apply(c datapath.Change) {
 	for id, s := range c.Segments {
-		if delete(p.ruled, id); s != nil {
+		delete(p.ruled, id)
+		if s != nil {
 			p.ruled[id] = *s
 		}
 	}
@@ -60,17 +61,20 @@ func (p *rules) apply(c datapath.Change) {
 		}
 	}
 	for v, pool := range c.Virtuals {
-		if delete(p.virtuals, v); pool != nil {
+		delete(p.virtuals, v)
+		if pool != nil {
 			p.virtuals[v] = *pool
 		}
 	}
 	for a, there := range c.Hairpins {
-		if delete(p.locals, a); there {
+		delete(p.locals, a)
+		if there {
 			p.locals[a] = true
 		}
 	}
 	for f, there := range c.MeshTargets {
-		if delete(p.inlets, f); there {
+		delete(p.inlets, f)
+		if there {
 			p.inlets[f] = true
 		}
 	}

@@ -142,7 +142,8 @@ func (s *source) inside() (out []string) {
 func (s *source) refusing(why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.refuse = nil; why != "" {
+	s.refuse = nil
+	if why != "" {
 		s.refuse = errors.New(why)
 	}
 }

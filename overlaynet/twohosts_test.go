@@ -70,7 +70,8 @@ func TestOtherHost(t *testing.T) {
 			must(t, n.Restore(t.Context(), nil))
 		}
 		src.mu.Lock()
-		if src.fabric = o.Fabric; o.Dirs != nil {
+		src.fabric = o.Fabric
+		if o.Dirs != nil {
 			src.dirs = o.Dirs
 		}
 		for _, def := range o.Nets {
@@ -81,7 +82,8 @@ func TestOtherHost(t *testing.T) {
 		var a answer
 		if o.Connect != nil {
 			c, err := n.Connect(t.Context(), *o.Connect)
-			if a.Connected = c; err != nil {
+			a.Connected = c
+			if err != nil {
 				a.Err = err.Error()
 			}
 		}

@@ -158,7 +158,8 @@ func upstreamServer(t testing.TB, n int) string {
 		if ln, err = net.Listen("tcp", pc.LocalAddr().String()); err == nil {
 			break
 		}
-		if pc.Close(); try > 20 {
+		pc.Close()
+		if try > 20 {
 			t.Fatal(err)
 		}
 	}
@@ -233,4 +234,9 @@ func TestServeUDPAndTCP(t *testing.T) {
 			t.Errorf("%s tcp: %v", name, err)
 		}
 	}
+}
+
+func (t *table[K, V]) size() (n int) {
+	t.m.Range(func(any, any) bool { n++; return true })
+	return n
 }

@@ -56,7 +56,8 @@ func (e *entry) meaning() []group {
 		for _, s := range e.services {
 			g := group{service: s.Service, single: s.Single, many: true}
 			g.tasks, g.ready = serving(s.hosts)
-			if g.addrs = g.tasks; len(s.Addrs) > 0 {
+			g.addrs = g.tasks
+			if len(s.Addrs) > 0 {
 				g.addrs = families(s.Addrs)
 			}
 			e.groups = append(e.groups, g)

@@ -48,7 +48,8 @@ func (s *Server) open(a netip.Addr) (*listener, error) {
 	for _, port := range listenPorts {
 		pc, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(a, port)))
 		if err != nil {
-			if last = err; errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, syscall.EACCES) {
+			last = err
+			if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, syscall.EACCES) {
 				continue
 			}
 			return nil, err

@@ -23,11 +23,6 @@ func (t *table[K, V]) get(k K) (v V) {
 func (t *table[K, V]) set(k K, v V) { t.m.Store(k, v) }
 func (t *table[K, V]) drop(k K)     { t.m.Delete(k) }
 
-func (t *table[K, V]) size() (n int) {
-	t.m.Range(func(any, any) bool { n++; return true })
-	return n
-}
-
 // zone is one network's names.
 type zone struct {
 	now     atomic.Pointer[desired.Zone]

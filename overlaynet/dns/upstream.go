@@ -64,7 +64,8 @@ func (u *upstream) ended(who *box) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.total--
-	if u.under[who]--; u.under[who] == 0 {
+	u.under[who]--
+	if u.under[who] == 0 {
 		delete(u.under, who)
 	}
 }

@@ -3,9 +3,9 @@ package ipam
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
-	"sort"
 	"strings"
 
 	"github.com/dhow-project/dhow/stack"
@@ -83,7 +83,7 @@ func newSubnet(s stack.Subnet) (*subnet, error) {
 	for k, v := range s.Aux {
 		reserve["aux address "+k] = v
 	}
-	for _, what := range sortedKeys(reserve) {
+	for _, what := range slices.Sorted(maps.Keys(reserve)) {
 		a, err := netip.ParseAddr(reserve[what])
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", what, err)
@@ -290,15 +290,6 @@ func (s *subnet) tidy() {
 	s.untidy = 2 * len(s.freed)
 }
 
-// Used returns how many addresses are taken, the gateways and reserved ones included.
-func (n *Network) Used() int {
-	sum := 0
-	for _, s := range n.subnets {
-		sum += len(s.used)
-	}
-	return sum
-}
-
 func familyName(v6 bool) string {
 	if v6 {
 		return "IPv6"
@@ -318,13 +309,4 @@ func minAddr(a, b netip.Addr) netip.Addr {
 		return b
 	}
 	return a
-}
-
-func sortedKeys(m map[string]string) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
-	return keys
 }

@@ -37,7 +37,7 @@ func (r *reservation) serveTCP(ctx context.Context, ln net.Listener, most int) {
 			if ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			r.log.Warn("forward: accept", "err", err) // no descriptors are left, say
+			r.log.Warn("forward: accept", "error", err) // no descriptors are left, say
 			select {
 			case <-ctx.Done():
 			case <-time.After(acceptPause):
@@ -61,7 +61,7 @@ func (r *reservation) forwardTCP(ctx context.Context, in *net.TCPConn) {
 	}
 	c, err := dial(ctx, "tcp", to)
 	if err != nil {
-		r.log.Debug("forward", "to", to.Addr, "err", err)
+		r.log.Debug("forward", "to", to.Addr, "error", err)
 		_ = in.SetLinger(0)
 		return
 	}

@@ -64,7 +64,8 @@ func (m model) place(v datapath.Virtual) place {
 func (m model) placeAfter(v datapath.Virtual, c datapath.Change) place {
 	bridge := m.segments[v.Network].Bridge
 	if s, touched := c.Segments[v.Network]; touched {
-		if bridge = ""; s != nil {
+		bridge = ""
+		if s != nil {
 			bridge = s.Bridge
 		}
 	}
@@ -98,7 +99,8 @@ func (m model) fold(jobs []*job) datapath.Change {
 	for _, j := range jobs {
 		c := j.change
 		for id, s := range c.Segments {
-			if out.Segments[id] = s; s == nil {
+			out.Segments[id] = s
+			if s == nil {
 				m.dropVirtuals(id, out.Virtuals)
 			}
 		}

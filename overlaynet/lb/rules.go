@@ -90,7 +90,7 @@ func (r *Rules) Apply(_ context.Context, c datapath.Change) error {
 	r.meshed = r.meshed || slices.ContainsFunc(jobs, func(x *job) bool { return x.change.Inbound != nil })
 	if err == nil && slices.ContainsFunc(jobs, func(x *job) bool { return len(x.change.Segments) > 0 || x.change.Inbound != nil }) {
 		if err := r.meetLocked(); err != nil { // a network of ours works without, on most hosts
-			r.log.Warn("packet filter: beside other programs' rules", "err", err)
+			r.log.Warn("packet filter: beside other programs' rules", "error", err)
 		}
 	}
 	for _, x := range jobs {
@@ -111,7 +111,7 @@ func (r *Rules) commitLocked(jobs []*job) error {
 			return r.dropIfEmptyLocked()
 		}
 		// Somebody may have changed the table behind our back: write it whole.
-		r.log.Warn("packet filter: change refused, writing the table anew", "err", err)
+		r.log.Warn("packet filter: change refused, writing the table anew", "error", err)
 	}
 	next := r.model.clone()
 	next.merge(c)
@@ -130,7 +130,7 @@ func (r *Rules) rebuildLocked(m model) error {
 	if err != nil && m.lasting { // a kernel without CONFIG_NF_CONNTRACK_TIMEOUT, perhaps
 		m.lasting = false
 		if again := r.transactLocked(func(b *batch) { b.rebuild(m) }); again == nil {
-			r.log.Warn("packet filter: idle connections are forgotten after net.netfilter.nf_conntrack_tcp_timeout_established", "err", err)
+			r.log.Warn("packet filter: idle connections are forgotten after net.netfilter.nf_conntrack_tcp_timeout_established", "error", err)
 			err = nil
 		}
 	}

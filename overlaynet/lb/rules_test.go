@@ -193,7 +193,8 @@ func TestEveryContentFromEveryOther(t *testing.T) {
 			s := *all.Segments[id]
 			s.Masquerade = rapid.Bool().Draw(rt, "masquerade")
 			s.Bridge = rapid.SampledFrom([]string{"br-" + id, "br-new-" + id}).Draw(rt, "bridge of "+id)
-			if c.Segments[id] = &s; rapid.Bool().Draw(rt, "no "+id) {
+			c.Segments[id] = &s
+			if rapid.Bool().Draw(rt, "no "+id) {
 				c.Segments[id] = nil
 			}
 		}

@@ -62,7 +62,8 @@ func wantRefused(t testing.TB, what string, from box, network, addr string) {
 	t.Helper()
 	start := time.Now()
 	_, err := nettest.Ask(t, from.path, network, addr)
-	if took := time.Since(start); !errors.Is(err, syscall.ECONNREFUSED) {
+	took := time.Since(start)
+	if !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("%s: %s %s: %v after %s; want a refusal", what, network, addr, err, took)
 	}
 }
@@ -246,7 +247,8 @@ func TestEmptyPoolRefuses(t *testing.T) {
 			t.Errorf("ping %s: %v", v, err)
 		}
 		_, err := say(open4[i], "are you there?")
-		if took := time.Since(start); !errors.Is(err, syscall.ECONNRESET) {
+		took := time.Since(start)
+		if !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("%s: running connection: %v after %s", v, err, took)
 		}
 	}
@@ -323,7 +325,8 @@ func TestForgottenConnections(t *testing.T) {
 		forget()
 		start := time.Now()
 		_, err = say(c, "and now?")
-		if took := time.Since(start); !errors.Is(err, syscall.ECONNRESET) {
+		took := time.Since(start)
+		if !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("%s, to another backend: %v after %s; want a reset", v, err, took)
 		}
 		// Its end alone, without data: nothing but that packet says that it was there.

@@ -61,7 +61,8 @@ func (l *Links) SetRemotes(_ context.Context, s desired.Segment, list []desired.
 	}
 	steps, err := r.want(list)
 	if r.tunnel == 0 {
-		if r.sure = false; s.Tunnel != nil {
+		r.sure = false
+		if s.Tunnel != nil {
 			err = errors.Join(err, fmt.Errorf("network %s: its tunnel %s does not exist yet", s.Name, s.Tunnel.Device))
 		}
 		return err
@@ -92,7 +93,8 @@ func (r *remotes) want(list []desired.Remote) (steps []step, err error) {
 		if old.round != r.round {
 			ways++
 		}
-		if r.ways[to] = (aim[netip.Addr]{x.Via, r.round}); !had || old.to != x.Via {
+		r.ways[to] = aim[netip.Addr]{x.Via, r.round}
+		if !had || old.to != x.Via {
 			steps = append(steps, step{"add way to " + x.MAC, way(r.tunnel, to, x.Via), nil})
 		}
 		for _, a := range x.Addrs {
@@ -100,7 +102,8 @@ func (r *remotes) want(list []desired.Remote) (steps []step, err error) {
 			if old.round != r.round {
 				hosts++
 			}
-			if r.hosts[a] = (aim[mac]{to, r.round}); !had || old.to != to {
+			r.hosts[a] = aim[mac]{to, r.round}
+			if !had || old.to != to {
 				steps = append(steps, step{"add neighbour " + a.String(), neighbour(r.bridge, a, to), nil})
 			}
 		}
@@ -227,7 +230,8 @@ func (l *Links) endTunnel(r *remotes, bridge int) error {
 			}
 		}
 	}
-	if r.unsure = false; r.device == "" {
+	r.unsure = false
+	if r.device == "" {
 		return nil
 	}
 	l.observe(r)

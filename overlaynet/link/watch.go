@@ -27,7 +27,7 @@ func (l *Links) refill(ctx context.Context) error {
 		for more := true; more && ctx.Err() == nil; {
 			var err error
 			if more, err = l.pool.fill(); err != nil {
-				l.cfg.Log.Warn("spare namespace", "err", err) // Connect makes its own, and reports
+				l.cfg.Log.Warn("spare namespace", "error", err) // Connect makes its own, and reports
 				break
 			}
 		}
