@@ -20,7 +20,7 @@ func oneNetwork(t testing.TB, services, local int) (*source, *overlaynet.Manager
 			d.Services = append(d.Services, stack.ServiceAddress{Service: fmt.Sprint("shop/s", i), IPv4: fmt.Sprintf("10.71.%d.%d", i/250, 1+i%250)})
 		}
 		for i := range 5 * services {
-			d.Endpoints = append(d.Endpoints, far(fmt.Sprint("t", i), fmt.Sprint("n", 2+i%9), "front", fmt.Sprint("shop/s", i/5), fmt.Sprintf("10.70.%d.%d", 10+i/250, 1+i%250)))
+			d.Endpoints = append(d.Endpoints, remoteTask(fmt.Sprint("t", i), fmt.Sprint("n", 2+i%9), "front", fmt.Sprint("shop/s", i/5), fmt.Sprintf("10.70.%d.%d", 10+i/250, 1+i%250)))
 		}
 	})
 	m := newKernel().manager(t, src)

@@ -22,8 +22,8 @@ type kernel struct {
 	mu        sync.Mutex
 	sandboxes map[string][]desired.Plug // guarded by mu
 	segments  map[string]bool           // guarded by mu: by name
-	fronts    map[desired.Frontend]int  // guarded by mu: number of backends
-	picture   picture                   // guarded by mu
+	published map[desired.Frontend]int  // guarded by mu: number of backends
+	applied   applied                   // guarded by mu
 	taken     map[uint16]bool           // guarded by mu: host ports that another process has
 	asked     map[string]int            // guarded by mu: by call
 	fail      map[string]error          // guarded by mu: by call
@@ -36,7 +36,7 @@ type kernel struct {
 
 func newKernel() *kernel {
 	return &kernel{
-		sandboxes: map[string][]desired.Plug{}, segments: map[string]bool{}, fronts: map[desired.Frontend]int{}, picture: newPicture(),
+		sandboxes: map[string][]desired.Plug{}, segments: map[string]bool{}, published: map[desired.Frontend]int{}, applied: newApplied(),
 		taken: map[uint16]bool{}, asked: map[string]int{}, fail: map[string]error{}, changed: make(chan struct{}),
 	}
 }
@@ -107,14 +107,14 @@ func (k *kernel) until(t testing.TB, what string, ok func() bool) {
 type fakeLinks struct{ *kernel }
 
 func (k fakeLinks) SetSegment(_ context.Context, s desired.Segment) error {
-	return k.call("SetSegment", func() { k.segments[s.Name], k.picture.segments[s.ID] = true, s })
+	return k.call("SetSegment", func() { k.segments[s.Name], k.applied.segments[s.ID] = true, s })
 }
 
 func (k fakeLinks) RemoveSegment(_ context.Context, s desired.Segment) error {
 	return k.call("RemoveSegment", func() {
 		delete(k.segments, s.Name)
-		delete(k.picture.segments, s.ID)
-		delete(k.picture.remotes, s.ID)
+		delete(k.applied.segments, s.ID)
+		delete(k.applied.remotes, s.ID)
 	})
 }
 
@@ -142,15 +142,15 @@ func (k fakeLinks) Sweep(context.Context, []desired.Segment, map[string][]desire
 
 func (k fakeLinks) SetRemotes(_ context.Context, s desired.Segment, list []desired.Remote) error {
 	return k.call("SetRemotes", func() {
-		delete(k.picture.remotes, s.ID)
+		delete(k.applied.remotes, s.ID)
 		if len(list) > 0 {
-			k.picture.remotes[s.ID] = list
+			k.applied.remotes[s.ID] = list
 		}
 	})
 }
 
 func (k fakeLinks) SetMesh(_ context.Context, m *desired.Mesh) error {
-	return k.call("SetMesh", func() { k.picture.mesh = m })
+	return k.call("SetMesh", func() { k.applied.mesh = m })
 }
 
 func (k fakeLinks) Reset(_ context.Context, sandboxes []string, addrs []netip.Addr) error {
@@ -176,16 +176,16 @@ type fakeRules struct{ *kernel }
 
 func (k fakeRules) Apply(_ context.Context, c datapath.Change) error {
 	return k.call("Apply", func() {
-		k.picture.apply(c)
-		k.fronts = map[desired.Frontend]int{}
-		for f, to := range k.picture.fronts {
-			k.fronts[f] = len(to)
+		k.applied.apply(c)
+		k.published = map[desired.Frontend]int{}
+		for f, to := range k.applied.published {
+			k.published[f] = len(to)
 		}
 	})
 }
 
 func (k fakeRules) Clear(context.Context) error {
-	return k.call("Clear", func() { k.picture.rules, k.fronts = newPicture().rules, map[desired.Frontend]int{} })
+	return k.call("Clear", func() { k.applied.rules, k.published = newApplied().rules, map[desired.Frontend]int{} })
 }
 
 func (k fakeRules) Check(context.Context) (bool, error) { return false, k.call("Check", nil) }
@@ -198,39 +198,39 @@ func (fakeRules) Run(ctx context.Context, _ func()) error {
 type fakeNames struct{ *kernel }
 
 func (k fakeNames) SetZone(z desired.Zone) (map[netip.Addr]uint16, error) {
-	return nil, k.call("SetZone", func() { k.picture.zones[z.Network] = z })
+	return nil, k.call("SetZone", func() { k.applied.zones[z.Network] = z })
 }
 
 func (k fakeNames) RemoveZone(network string) {
 	_ = k.call("RemoveZone", func() {
-		delete(k.picture.zones, network)
-		maps.DeleteFunc(k.picture.hosts, func(_ [2]string, h desired.Host) bool { return h.Network == network })
-		maps.DeleteFunc(k.picture.services, func(_ [2]string, s desired.ServiceNames) bool { return s.Network == network })
+		delete(k.applied.zones, network)
+		maps.DeleteFunc(k.applied.hosts, func(_ [2]string, h desired.Host) bool { return h.Network == network })
+		maps.DeleteFunc(k.applied.services, func(_ [2]string, s desired.ServiceNames) bool { return s.Network == network })
 	})
 }
 
 func (k fakeNames) SetHost(h desired.Host) {
 	_ = k.call("SetHost", func() {
-		if _, ok := k.picture.zones[h.Network]; ok { // as the resolver does
-			k.picture.hosts[[2]string{h.Network, h.Sandbox}] = h
+		if _, ok := k.applied.zones[h.Network]; ok { // as the resolver does
+			k.applied.hosts[[2]string{h.Network, h.Sandbox}] = h
 		}
 	})
 }
 
 func (k fakeNames) RemoveHost(sandbox, network string) {
-	_ = k.call("RemoveHost", func() { delete(k.picture.hosts, [2]string{network, sandbox}) })
+	_ = k.call("RemoveHost", func() { delete(k.applied.hosts, [2]string{network, sandbox}) })
 }
 
 func (k fakeNames) SetService(s desired.ServiceNames) {
 	_ = k.call("SetService", func() {
-		if _, ok := k.picture.zones[s.Network]; ok {
-			k.picture.services[[2]string{s.Network, s.Service}] = s
+		if _, ok := k.applied.zones[s.Network]; ok {
+			k.applied.services[[2]string{s.Network, s.Service}] = s
 		}
 	})
 }
 
 func (k fakeNames) RemoveService(network, service string) {
-	_ = k.call("RemoveService", func() { delete(k.picture.services, [2]string{network, service}) })
+	_ = k.call("RemoveService", func() { delete(k.applied.services, [2]string{network, service}) })
 }
 
 type fakePorts struct{ *kernel }

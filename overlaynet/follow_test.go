@@ -20,11 +20,11 @@ func shop(t *testing.T) (*source, *kernel, *overlaynet.Manager) {
 	src.cluster(3)
 	src.edit("front", func(d *stack.Directory) {
 		d.Services = []stack.ServiceAddress{{Service: "shop/web", IPv4: "10.71.1.1", Names: []string{"web"}}}
-		d.Endpoints = []stack.Endpoint{far("t2", "n2", "front", "shop/web", "10.70.1.22")}
+		d.Endpoints = []stack.Endpoint{remoteTask("t2", "n2", "front", "shop/web", "10.70.1.22")}
 	})
 	src.edit("", func(d *stack.Directory) {
 		d.Published = []stack.Published{{Service: "shop/web", Ports: []stack.Port{{HostPort: 8080, ContainerPort: 80}}}}
-		d.Endpoints = []stack.Endpoint{far("t2", "n2", "front", "shop/web", "10.70.1.22")}
+		d.Endpoints = []stack.Endpoint{remoteTask("t2", "n2", "front", "shop/web", "10.70.1.22")}
 	})
 	m := k.manager(t, src)
 	must(t, m.Restore(t.Context(), nil))
@@ -62,27 +62,27 @@ func TestAServiceOverNodes(t *testing.T) {
 		"VNI:101 Port:4789 Local:192.0.2.1}",
 		"remotes id-front: [{Addrs:[10.70.1.22] MAC:02:42:0a:46:01:16 Via:192.0.2.2}]",
 		"virtual {Network:id-front Addr:10.71.1.1}: {Backends:[{Addr:10.70.1.21 Port:0 Remote:false} {Addr:10.70.1.22 Port:0 Remote:false}] Sticky:false}",
-		"front 0.0.0.0:8080/tcp: [{Addr:10.70.1.21 Port:80 Remote:false} {Addr:10.70.1.22 Port:80 Remote:true}]",
-		"local 10.70.1.21: true", "inlet 10.70.1.21:80/tcp: true", "!inlet 10.70.1.22",
+		"port 0.0.0.0:8080/tcp: [{Addr:10.70.1.21 Port:80 Remote:false} {Addr:10.70.1.22 Port:80 Remote:true}]",
+		"local 10.70.1.21: true", "mesh target 10.70.1.21:80/tcp: true", "!mesh target 10.70.1.22",
 		"Routes:map[10.70.1.22:2]", "Addrs:[10.255.0.1/16 fd00:255::1/64]", "2:{Via:192.0.2.2 Addrs:[10.255.0.2 fd00:255::2] MAC:02:42:0a:ff:00:02}",
 		"inbound {Port:4789 Peers:map[192.0.2.2:true 192.0.2.3:true]",
 		"host [id-front t2]: {Sandbox:t2 Network:id-front Addrs:[10.70.1.22] Service:shop/web Remote:true Names:[t2] Shared:[web] Ready:true DNS:[] NetNS: Rank:0}",
 		"service [id-front shop/web]: {Network:id-front Service:shop/web Addrs:[10.71.1.1] Names:[web] Single:false}")
 
 	m.SetReady("c1", false) // it drains
-	wantShow(t, k, "draining", "virtual {Network:id-front Addr:10.71.1.1}: {Backends:[{Addr:10.70.1.22 Port:0 Remote:false}]", "front 0.0.0.0:8080/tcp: [{Addr:10.70.1.22 Port:80 Remote:true}]")
+	wantShow(t, k, "draining", "virtual {Network:id-front Addr:10.71.1.1}: {Backends:[{Addr:10.70.1.22 Port:0 Remote:false}]", "port 0.0.0.0:8080/tcp: [{Addr:10.70.1.22 Port:80 Remote:true}]")
 	k.ended = nil
 	src.peer("n2", func(p *overlaynet.Peer) { p.Down = true })
 	must(t, m.Round(t.Context()))
 	wantShow(t, k, "n2 is down", "virtual {Network:id-front Addr:10.71.1.1}: {Backends:[{Addr:10.70.1.21 Port:0 Remote:false}]",
-		"front 0.0.0.0:8080/tcp: [{Addr:10.70.1.21 Port:80 Remote:false}]", "!host [id-front t2]", "192.0.2.2:true",
+		"port 0.0.0.0:8080/tcp: [{Addr:10.70.1.21 Port:80 Remote:false}]", "!host [id-front t2]", "192.0.2.2:true",
 		"remotes id-front: [{Addrs:[10.70.1.22]", "VNI:101", "Routes:map[10.70.1.22:2]") // the way stays until the address is given back
 	if want := []string{"[c1] [10.70.1.22]", "[10.70.1.22]"}; !slices.Equal(k.ended, want) {
 		t.Errorf("ended %v, want %v", k.ended, want)
 	}
 	must(t, m.Disconnect(t.Context(), "c1"))
 	must(t, m.Round(t.Context()))
-	wantShow(t, k, "nobody is left", "!virtual {", "!front 0.0.0.0", "!service [", "!host [")
+	wantShow(t, k, "nobody is left", "!virtual {", "!port 0.0.0.0", "!service [", "!host [")
 	if err := m.Set(t.Context(), overlaynet.Config{}); err != nil {
 		t.Fatal(err)
 	}
@@ -138,7 +138,7 @@ func TestLostNodesAreAskedEach(t *testing.T) {
 	k.answers = map[netip.AddrPort]bool{here: true}
 	src.edit("front", func(d *stack.Directory) {
 		for i := range 50 {
-			d.Endpoints = append(d.Endpoints, far(fmt.Sprintf("u%02d", i), fmt.Sprintf("n%d", 2+i%2), "front", "", fmt.Sprintf("10.70.1.%d", 100+i)))
+			d.Endpoints = append(d.Endpoints, remoteTask(fmt.Sprintf("u%02d", i), fmt.Sprintf("n%d", 2+i%2), "front", "", fmt.Sprintf("10.70.1.%d", 100+i)))
 		}
 	})
 	must(t, m.Round(t.Context()))
@@ -202,13 +202,13 @@ func TestSmallLinksLeaveIPv6(t *testing.T) {
 func TestOneEndpointOneCall(t *testing.T) {
 	src, k, m := shop(t)
 	for i := range 100 {
-		src.put("front", far(fmt.Sprint("x", i), "n3", "front", fmt.Sprint("shop/s", i%10), fmt.Sprintf("10.70.1.%d", 100+i)))
+		src.put("front", remoteTask(fmt.Sprint("x", i), "n3", "front", fmt.Sprint("shop/s", i%10), fmt.Sprintf("10.70.1.%d", 100+i)))
 	}
 	must(t, m.Round(t.Context()))
 	if c := k.counts(); c["SetHost"] != 100 || c["SetRemotes"] != 1 || c["Apply"] != 0 {
 		t.Errorf("a hundred endpoints of services without addresses: %v", c)
 	}
-	add := far("t3", "n3", "front", "shop/web", "10.70.1.23")
+	add := remoteTask("t3", "n3", "front", "shop/web", "10.70.1.23")
 	src.put("front", add)
 	must(t, m.Round(t.Context()))
 	want := map[string]int{"SetHost": 1, "SetRemotes": 1, "Apply": 1}
@@ -252,7 +252,7 @@ func TestUnknownIsKept(t *testing.T) {
 	if c := k.counts(); c["SetRemotes"] != 0 {
 		t.Errorf("no directory: %v", c)
 	}
-	src.put("front", far("t2", "n2", "front", "shop/web", "10.70.1.22"))
+	src.put("front", remoteTask("t2", "n2", "front", "shop/web", "10.70.1.22"))
 	must(t, m.Round(t.Context()))
 	wantShow(t, k, "known", "keep false", "remotes id-front")
 	shown := k.show()
@@ -290,8 +290,8 @@ func TestRoundsRepeatWhatFails(t *testing.T) {
 	no := errors.New("no such device")
 	for _, call := range []string{"SetSegment", "SetRemotes", "SetMesh", "Apply"} {
 		src, k, m := shop(t)
-		src.put("front", far("t3", "n3", "front", "shop/web", "10.70.1.23"))
-		src.put("", far("t3", "n3", "front", "shop/web", "10.70.1.23"))
+		src.put("front", remoteTask("t3", "n3", "front", "shop/web", "10.70.1.23"))
+		src.put("", remoteTask("t3", "n3", "front", "shop/web", "10.70.1.23"))
 		src.fabric.MTU = 1400
 		k.failing(call, no)
 		if err := m.Round(t.Context()); !errors.Is(err, no) {
@@ -312,7 +312,7 @@ func TestTakenPublishedPort(t *testing.T) {
 		must(t, m.Round(t.Context()))
 	}
 	publish(stack.Port{HostPort: 8443, ContainerPort: 443}, stack.Port{HostPort: 8081, ContainerPort: 80})
-	wantShow(t, k, "taken", "front 0.0.0.0:8081/tcp: [{Addr:10.70.1.22", "!:8443")
+	wantShow(t, k, "taken", "port 0.0.0.0:8081/tcp: [{Addr:10.70.1.22", "!:8443")
 	said := strings.Join(m.Problems(), "\n")
 	if !strings.Contains(said, "port 0.0.0.0:8443/tcp of service shop/web is not published on this node") || !strings.Contains(said, "nginx (pid 812)") {
 		t.Errorf("problems: %s", said)
@@ -323,12 +323,12 @@ func TestTakenPublishedPort(t *testing.T) {
 	must(t, err)
 	k.taken[8443] = false
 	must(t, m.Set(t.Context(), overlaynet.Config{Sandboxes: []overlaynet.Restored{{Sandbox: task("c1", "10.70.1.21"), Ready: true}, {Sandbox: second, Ready: true}}}))
-	wantShow(t, k, "free again", "front 0.0.0.0:8443/tcp: [{Addr:10.70.1.22 Port:443 Remote:true} {Addr:10.70.1.24 Port:443 Remote:false}]", "inlet 10.70.1.24:443/tcp: true")
+	wantShow(t, k, "free again", "port 0.0.0.0:8443/tcp: [{Addr:10.70.1.22 Port:443 Remote:true} {Addr:10.70.1.24 Port:443 Remote:false}]", "mesh target 10.70.1.24:443/tcp: true")
 	if said := m.Problems(); len(said) != 0 {
 		t.Errorf("problems: %v", said)
 	}
 	publish()
-	wantShow(t, k, "withdrawn: this node's containers go on", "front 0.0.0.0:8443/tcp: [{Addr:10.70.1.24 Port:443 Remote:false}]", "!inlet 10.70.1.24")
+	wantShow(t, k, "withdrawn: this node's containers go on", "port 0.0.0.0:8443/tcp: [{Addr:10.70.1.24 Port:443 Remote:false}]", "!mesh target 10.70.1.24")
 }
 
 // A port that a plain container has is published when it is free.
@@ -382,7 +382,7 @@ func TestPublishedPortWaitsForAContainer(t *testing.T) {
 		t.Errorf("problems: %s", said)
 	}
 	must(t, m.Disconnect(t.Context(), "p"))
-	wantShow(t, k, "free", "front 0.0.0.0:9000/tcp: [{Addr:10.70.1.22 Port:80 Remote:true}]")
+	wantShow(t, k, "free", "port 0.0.0.0:9000/tcp: [{Addr:10.70.1.22 Port:80 Remote:true}]")
 	if _, err := m.Connect(t.Context(), overlaynet.Sandbox{ID: "q", Attachments: on("bridge"), Ports: []stack.Port{{HostPort: 9000, ContainerPort: 1}}}); err == nil || !strings.Contains(err.Error(), "service shop/web") {
 		t.Errorf("a port that all nodes publish was given to a container: %v", err)
 	}
@@ -403,9 +403,9 @@ func TestChosenPortAndLocalTasks(t *testing.T) {
 	if len(c.Ports) != 2 || c.Ports[0].HostPort != 30001 {
 		t.Errorf("ports: %+v", c.Ports)
 	}
-	wantShow(t, k, "not ready", "front 0.0.0.0:30001/tcp: [{Addr:10.70.1.22 Port:80 Remote:true}]", "sticky 0.0.0.0:30001/tcp: true")
+	wantShow(t, k, "not ready", "port 0.0.0.0:30001/tcp: [{Addr:10.70.1.22 Port:80 Remote:true}]", "sticky 0.0.0.0:30001/tcp: true")
 	m.SetReady("c2", true)
-	wantShow(t, k, "ready", "front 0.0.0.0:30001/tcp: [{Addr:10.70.1.24 Port:80 Remote:false}]")
+	wantShow(t, k, "ready", "port 0.0.0.0:30001/tcp: [{Addr:10.70.1.24 Port:80 Remote:false}]")
 }
 
 // Without br_netfilter names lead to containers.

@@ -28,11 +28,11 @@ func TestIsolationOverIPv6(t *testing.T) {
 	inner := dualNet("inner", 3)
 	inner.Internal = true
 	n := newNode(t, t.TempDir(), newSource(dualNet("front", 1), dualNet("back", 2), inner))
-	front := n.connect(overlaynet.Sandbox{ID: "front", Attachments: on("front"), Ports: []stack.Port{{HostPort: 8080, ContainerPort: 80}}})
+	public := n.connect(overlaynet.Sandbox{ID: "front", Attachments: on("front"), Ports: []stack.Port{{HostPort: 8080, ContainerPort: 80}}})
 	back := n.connect(overlaynet.Sandbox{ID: "back", Attachments: on("back")})
 	in1 := n.connect(overlaynet.Sandbox{ID: "in1", Attachments: on("inner"), Ports: []stack.Port{{HostPort: 8082, ContainerPort: 80}}})
 	in2 := n.connect(overlaynet.Sandbox{ID: "in2", Attachments: on("inner")})
-	all := map[string]*overlaynet.Connected{"front": front, "back": back, "in1": in1, "in2": in2}
+	all := map[string]*overlaynet.Connected{"front": public, "back": back, "in1": in1, "in2": in2}
 	for name, c := range all {
 		serve(t, c.NetNS, name, "tcp", ":80")
 	}
@@ -53,7 +53,7 @@ func TestIsolationOverIPv6(t *testing.T) {
 	// Somebody inside may add a default route by hand.
 	run(t, "nsenter", "--net="+in1.NetNS, "ip", "route", "add", "default", "via", "10.70.3.1")
 	run(t, "nsenter", "--net="+in1.NetNS, "ip", "-6", "route", "add", "default", "via", "fd00:70:3::1")
-	for _, addr := range []string{"192.0.2.9:80", "[2001:db8::9]:80", "192.0.2.1:81", "[2001:db8::1]:81", "192.0.2.1:8080", "[2001:db8::1]:8080", ip(front, 0) + ":80", "[" + ip6(front, 0) + "]:80", "10.70.1.1:81", "[fd00:70:1::1]:81"} {
+	for _, addr := range []string{"192.0.2.9:80", "[2001:db8::9]:80", "192.0.2.1:81", "[2001:db8::1]:81", "192.0.2.1:8080", "[2001:db8::1]:8080", ip(public, 0) + ":80", "[" + ip6(public, 0) + "]:80", "10.70.1.1:81", "[fd00:70:1::1]:81"} {
 		wantNone(t, "internal, with a route of its own", in1.NetNS, "tcp", addr)
 	}
 	wantAsk(t, "its own gateway", in1.NetNS, "tcp", "10.70.3.1:81", "host "+ip(in1, 0))

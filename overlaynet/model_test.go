@@ -31,7 +31,7 @@ func newWorld(t *testing.T) *world {
 // has an address of its own.
 func drawEndpoint(t *rapid.T, network string, n int) stack.Endpoint {
 	i := rapid.IntRange(0, 7).Draw(t, "endpoint")
-	e := far(fmt.Sprint("t", i), fmt.Sprint("n", rapid.IntRange(1, 4).Draw(t, "node")), network, rapid.SampledFrom([]string{"", "shop/web", "shop/db"}).Draw(t, "service"), fmt.Sprintf("10.70.%d.%d", n, 100+i))
+	e := remoteTask(fmt.Sprint("t", i), fmt.Sprint("n", rapid.IntRange(1, 4).Draw(t, "node")), network, rapid.SampledFrom([]string{"", "shop/web", "shop/db"}).Draw(t, "service"), fmt.Sprintf("10.70.%d.%d", n, 100+i))
 	e.Up, e.Ready = rapid.Bool().Draw(t, "up"), rapid.Bool().Draw(t, "ready")
 	e.Ready = e.Ready && e.Up
 	return e
@@ -140,9 +140,9 @@ func (w *world) restart(t *testing.T) {
 		c, _ := w.m.Connected(r.ID)
 		have[i].Connected = *c
 	}
-	clear(w.k.picture.hosts)
-	clear(w.k.picture.services)
-	w.k.picture.rules = newPicture().rules // the first transaction replaces them
+	clear(w.k.applied.hosts)
+	clear(w.k.applied.services)
+	w.k.applied.rules = newApplied().rules // the first transaction replaces them
 	w.k.counts()
 	w.m = w.k.manager(t, w.src)
 	must(t, w.m.Restore(t.Context(), have))

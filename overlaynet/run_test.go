@@ -98,8 +98,8 @@ func TestFailedRemovalKeepsAddresses(t *testing.T) {
 		left("not made anew")
 		k.failing(call, nil)
 		must(t, m.Disconnect(ctx, "web"))
-		if len(k.sandboxes)+len(k.fronts) != 0 {
-			t.Errorf("%s: left: %v, %v", call, k.sandboxes, k.fronts)
+		if len(k.sandboxes)+len(k.published) != 0 {
+			t.Errorf("%s: left: %v, %v", call, k.sandboxes, k.published)
 		}
 		_, err = m.Connect(ctx, overlaynet.Sandbox{ID: "next", Attachments: on("tiny")})
 		must(t, err)
@@ -124,7 +124,7 @@ func TestRepairGoesOn(t *testing.T) {
 	backends := func() int {
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		for _, n := range k.fronts {
+		for _, n := range k.published {
 			return n
 		}
 		return 0
@@ -193,7 +193,7 @@ func TestHealthChangesCostTheSame(t *testing.T) {
 	few, fewElsewhere := toggle()
 	src.edit("", func(d *stack.Directory) {
 		for i := range 2000 {
-			d.Endpoints = append(d.Endpoints, far(fmt.Sprint("x", i), "n3", "front", "shop/other", fmt.Sprintf("10.70.%d.%d", 2+i/250, i%250)))
+			d.Endpoints = append(d.Endpoints, remoteTask(fmt.Sprint("x", i), "n3", "front", "shop/other", fmt.Sprintf("10.70.%d.%d", 2+i/250, i%250)))
 		}
 	})
 	must(t, m.Round(t.Context()))

@@ -11,9 +11,9 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// crowd is a node that is in all of 200 networks with 1,000 services and 5,000
+// largeSource is a node that is in all of 200 networks with 1,000 services and 5,000
 // containers on ten nodes, a hundred of them here.
-func crowd() (*source, []overlaynet.Sandbox) {
+func largeSource() (*source, []overlaynet.Sandbox) {
 	const networks, services, tasks = 200, 5, 5
 	src := newSource()
 	src.cluster(10)
@@ -27,7 +27,7 @@ func crowd() (*source, []overlaynet.Sandbox) {
 			service := fmt.Sprintf("s%d/web%d", i, j)
 			d.Services = append(d.Services, stack.ServiceAddress{Service: service, IPv4: fmt.Sprintf("10.%d.%d.%d", 90+i/100, i%100, 1+j), Names: []string{fmt.Sprint("web", j)}})
 			for k := range tasks {
-				e := far(fmt.Sprintf("t%d-%d-%d", i, j, k), fmt.Sprint("n", 2+(i+j+k)%9), name, service, fmt.Sprintf("10.%d.%d.%d", 80+i/100, i%100, 10+j*tasks+k))
+				e := remoteTask(fmt.Sprintf("t%d-%d-%d", i, j, k), fmt.Sprint("n", 2+(i+j+k)%9), name, service, fmt.Sprintf("10.%d.%d.%d", 80+i/100, i%100, 10+j*tasks+k))
 				if j == 0 && k == 0 && i%2 == 0 { // each is in two networks
 					e.Node = "n1"
 					own = append(own, overlaynet.Sandbox{ID: e.ID, Name: e.ID, DNSNames: []string{e.ID}, PortGroup: service, Attachments: []stack.Attachment{
@@ -41,14 +41,14 @@ func crowd() (*source, []overlaynet.Sandbox) {
 	return src, own
 }
 
-// BenchmarkCrowd is one container of another node that comes or goes; beside
+// BenchmarkLargeCluster is one container of another node that comes or goes; beside
 // it, what it took to make everything, and the memory that it takes.
-func BenchmarkCrowd(b *testing.B) {
+func BenchmarkLargeCluster(b *testing.B) {
 	if !inHost(b) {
 		return
 	}
 	run(b, "sh", "-c", "ip link add up1 type dummy 2>/dev/null || ip link add up1 type bridge; ip addr add 192.0.2.1/24 dev up1 && ip link set up1 up")
-	src, own := crowd()
+	src, own := largeSource()
 	n := idleNode(b, b.TempDir(), src)
 	ctx := context.Background()
 	var before, after runtime.MemStats
@@ -64,7 +64,7 @@ func BenchmarkCrowd(b *testing.B) {
 	first := time.Since(t0)
 	runtime.GC()
 	runtime.ReadMemStats(&after)
-	extra := far("extra", "n5", "net7", "s7/web3", "10.80.7.220")
+	extra := remoteTask("extra", "n5", "net7", "s7/web3", "10.80.7.220")
 	t0 = time.Now()
 	must(b, n.Round(ctx))
 	idle := time.Since(t0)

@@ -218,7 +218,7 @@ func span(name string, n int) stack.Network {
 	}
 }
 
-// far is a task of a service on another node.
-func far(id, node, network, service, ip string) stack.Endpoint {
+// remoteTask is a task of a service on another node.
+func remoteTask(id, node, network, service, ip string) stack.Endpoint {
 	return stack.Endpoint{ID: id, Node: node, Network: network, Name: id, Service: service, IPv4: ip, Aliases: []string{"web"}, Up: true, Ready: true}
 }

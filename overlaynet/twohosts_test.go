@@ -162,8 +162,8 @@ func TestTwoHosts(t *testing.T) {
 		return
 	}
 	dir, otherDir := t.TempDir(), t.TempDir()
-	front := span("front", 1)
-	src := newSource(front)
+	public := span("front", 1)
+	src := newSource(public)
 	src.cluster(2)
 	for _, id := range []string{"n1", "n2"} {
 		src.peer(id, func(p *overlaynet.Peer) { p.Addr = netip.AddrFrom4([4]byte{203, 0, 113, byte(p.Number)}) })
@@ -175,13 +175,13 @@ func TestTwoHosts(t *testing.T) {
 	other := startOther(t)
 	run(t, "ip", "link", "add", "up1", "type", "veth", "peer", "name", "up2", "netns", fmt.Sprint(other.pid))
 	run(t, "sh", "-c", "ip addr add 203.0.113.1/24 dev up1 && ip link set up1 up")
-	other.do(order{Dir: otherDir, Fabric: overlaynet.Fabric{}, Nets: []stack.Network{front}})
+	other.do(order{Dir: otherDir, Fabric: overlaynet.Fabric{}, Nets: []stack.Network{public}})
 	run(t, "sh", "-c", fmt.Sprintf("nsenter -t %d -n sh -c 'ip addr add 203.0.113.2/24 dev up2 && ip link set up2 up'", other.pid))
 
-	web := func(id, node, addr string) stack.Endpoint { return far(id, node, "front", "shop/web", addr) }
+	web := func(id, node, addr string) stack.Endpoint { return remoteTask(id, node, "front", "shop/web", addr) }
 	src.edit("front", func(d *stack.Directory) {
 		d.Services = []stack.ServiceAddress{{Service: "shop/web", IPv4: "10.71.1.1", Names: []string{"web"}}}
-		d.Endpoints = []stack.Endpoint{web("t1", "n1", "10.70.1.21"), web("t2", "n2", "10.70.1.22"), far("p", "n1", "front", "", "10.70.1.50")}
+		d.Endpoints = []stack.Endpoint{web("t1", "n1", "10.70.1.21"), web("t2", "n2", "10.70.1.22"), remoteTask("p", "n1", "front", "", "10.70.1.50")}
 	})
 	src.edit("", func(d *stack.Directory) {
 		d.Published = []stack.Published{{Service: "shop/web", Ports: []stack.Port{{HostPort: 8080, ContainerPort: 80}}}}

@@ -9,17 +9,17 @@ import (
 // ttl is how many seconds an answer may be remembered: names move at once.
 const ttl = 1
 
-// errand is a question for the world.
-type errand struct {
+// upstreamQuery is a question for the upstream resolvers.
+type upstreamQuery struct {
 	question
 	tcp     bool
-	who     *box
+	who     *sandbox
 	servers []string // in the order in which they are asked; none: the node's
 }
 
 // answer returns the reply to a packet, written over out; nil to say nothing.
-// What others must be asked comes back as an errand instead.
-func (s *Server) answer(packet []byte, from, at netip.Addr, tcp bool, out []byte) ([]byte, *errand) {
+// It returns an upstreamQuery instead if the question has to be forwarded.
+func (s *Server) answer(packet []byte, from, at netip.Addr, tcp bool, out []byte) ([]byte, *upstreamQuery) {
 	if len(packet) < headerSize || packet[2]&0x80 != 0 {
 		return nil, nil // too short to answer, or an answer itself
 	}
@@ -48,10 +48,10 @@ func (s *Server) answer(packet []byte, from, at netip.Addr, tcp bool, out []byte
 		// Not REFUSED: musl waits for a better answer then, five seconds long.
 		return q.fail(out, codeNoName), nil
 	}
-	return nil, &errand{question: q, tcp: tcp, who: a.me.box, servers: servers}
+	return nil, &upstreamQuery{question: q, tcp: tcp, who: a.me.sandbox, servers: servers}
 }
 
-// ofOneLabel tells of names that no server of the world is to hear: those of
+// ofOneLabel recognises names that no upstream resolver may see: those of
 // services that are not there. What validating resolvers ask of top-level
 // domains, which have one label too, passes.
 func ofOneLabel(q *question) bool {
@@ -63,7 +63,7 @@ func ofOneLabel(q *question) bool {
 }
 
 // ours answers from our records; nil when the name is none of ours.
-func (s *Server) ours(q *question, a asker, tcp bool, out []byte) []byte {
+func (s *Server) ours(q *question, a client, tcp bool, out []byte) []byte {
 	if addr, ok := reverseAddr(q.name); ok {
 		target, known := a.reverse(addr)
 		if !known {

@@ -141,7 +141,7 @@ func TestViews(t *testing.T) {
 	s.RemoveZone("id-front")
 	s.RemoveZone("id-back")
 	s.RemoveZone("id-inner")
-	if r := s.records; len(r.zones)+len(r.boxes)+r.of.size() != 0 {
+	if r := s.records; len(r.zones)+len(r.sandboxes)+r.of.size() != 0 {
 		t.Errorf("left over: %+v", r)
 	}
 }

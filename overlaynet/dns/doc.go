@@ -10,7 +10,7 @@
 //	NAME.NETWORK             any of these, in this network
 //	PTR                      container.NETWORK, service.NETWORK
 //
-// Of services of several stacks that are called alike in the asker's networks,
+// Of services of several stacks that are called alike in the client's networks,
 // that of its own stack is meant, otherwise all.
 //
 // Other names: those in a domain with resolvers of its own (Forward) go there;
@@ -20,8 +20,8 @@
 // host's, those that lately did not answer last. To a container whose networks
 // are all internal no other name exists. What passes through is not changed.
 //
-//	packet --> listener --> answer --> asker (who) --> zones --> entry --> reply
-//	                          `--> errand --> upstream --> put
+//	packet --> listener --> answer --> client (who) --> zones --> entry --> reply
+//	                          `--> upstreamQuery --> upstream --> send
 //
 // What is known is in tables of values that never change: an update replaces
 // the values of the names that it touches, and a question reads them without

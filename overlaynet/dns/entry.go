@@ -9,11 +9,11 @@ import (
 	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
-// host is one container in one network. It is never changed, but for box.
+// host is one container in one network. It is never changed, but for sandbox.
 type host struct {
 	desired.Host
-	zone *zone
-	box  *box
+	zone    *zone
+	sandbox *sandbox
 }
 
 // service is one service in one network, with the containers that belong to
@@ -118,7 +118,7 @@ func serving(hosts []*host) (addrs, bool) {
 	return families(all), false
 }
 
-// families sorts addresses; those of a link mean nothing to an asker who does
+// families sorts addresses; those of a link mean nothing to a client who does
 // not know which link.
 func families(list []netip.Addr) (out addrs) {
 	for _, a := range list {

@@ -3,9 +3,9 @@ package dns
 import "strings"
 
 // forward returns the resolvers for a name. Those of the longest domain that
-// it lies in, of the asker's networks before the node's own; known tells
-// whether there is one. Otherwise the asker's own; none: the node's.
-func (s *Server) forward(name string, a asker) (servers []string, known bool) {
+// it lies in, of the client's networks before the node's own; known tells
+// whether there is one. Otherwise the client's own; none: the node's.
+func (s *Server) forward(name string, a client) (servers []string, known bool) {
 	inside := !a.outside()
 	for rest := name; rest != ""; {
 		for _, h := range a.all {
@@ -13,7 +13,7 @@ func (s *Server) forward(name string, a asker) (servers []string, known bool) {
 				return to, true
 			}
 		}
-		// What the node knows is the world: not for those in internal networks only.
+		// The node's resolvers are outside, so containers that have only internal networks may not use them.
 		if to := s.domains[rest]; to != nil && !inside {
 			return to, true
 		}

@@ -10,17 +10,17 @@ import (
 
 // inside names a server as it is reached from a container's namespace, which
 // is part of its name: 127.0.0.1 is another one in each.
-func inside(space, server string) string { return server + " " + space }
+func inside(nsPath, server string) string { return server + " " + nsPath }
 
-// inSpace runs f in a network namespace, on a thread that ends with it: what a
+// inNamespace runs f in a network namespace, on a thread that ends with it: what a
 // thread has been in must not come back to others. The process's first thread
 // cannot end and is never the one.
-func inSpace(path string, f func() error) error {
+func inNamespace(path string, f func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread()
 		if unix.Gettid() == unix.Getpid() {
-			done <- inSpace(path, f) // on another thread, as this one is taken
+			done <- inNamespace(path, f) // on another thread, as this one is taken
 			runtime.UnlockOSThread()
 			return
 		}

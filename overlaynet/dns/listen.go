@@ -29,7 +29,7 @@ type listener struct {
 	port    uint16
 	udp     *net.UDPConn
 	tcp     *net.TCPListener
-	stop    context.CancelFunc // ends its errands
+	stop    context.CancelFunc // ends its queries
 
 	mu    sync.Mutex
 	conns map[*net.TCPConn]netip.Addr // guarded by mu; nil: closed
@@ -61,7 +61,7 @@ func (s *Server) open(a netip.Addr) (*listener, error) {
 			last = err
 			continue
 		}
-		deepen(pc)
+		growBuffer(pc)
 		ctx, stop := context.WithCancel(context.Background())
 		l := &listener{server: s, at: a, port: port, udp: pc, tcp: ln, stop: stop, conns: map[*net.TCPConn]netip.Addr{}}
 		s.closed.Go(func() { l.serveUDP(ctx) })
@@ -71,9 +71,9 @@ func (s *Server) open(a netip.Addr) (*listener, error) {
 	return nil, last
 }
 
-// deepen lets a burst of questions wait: beyond the system's limit where we
+// growBuffer lets a burst of questions wait: beyond the system's limit where we
 // may, up to it otherwise.
-func deepen(pc *net.UDPConn) {
+func growBuffer(pc *net.UDPConn) {
 	raw, err := pc.SyscallConn()
 	if err != nil {
 		return
@@ -88,7 +88,7 @@ func deepen(pc *net.UDPConn) {
 }
 
 // serveUDP answers in turn: what is ours takes a few microseconds, the rest is
-// left to errands.
+// left to queries.
 func (l *listener) serveUDP(ctx context.Context) {
 	in, out := make([]byte, ednsSize), make([]byte, 0, plainSize)
 	for {
@@ -193,7 +193,7 @@ func (l *listener) serveConn(ctx context.Context, c *net.TCPConn, from netip.Add
 	}
 }
 
-// close ends the listener's goroutines and what they have asked the world.
+// close ends the listener's goroutines and their upstream queries.
 func (l *listener) close() {
 	l.stop()
 	l.udp.Close()

@@ -17,7 +17,7 @@ import (
 )
 
 // served is a fixture that answers 127.0.0.1 over real sockets; it returns
-// where. The asker is in a network with replicas of "many".
+// where. The client is in a network with replicas of "many".
 func served(t testing.TB, replicas int, upstreams ...string) (*Server, string) {
 	s := fixture(t, upstreams...)
 	t.Cleanup(func() { s.Close() })
@@ -58,7 +58,7 @@ func TestReplicasComeInRandomOrder(t *testing.T) {
 	}
 }
 
-// A missing service may come at any moment: nothing tells askers to remember
+// A missing service may come at any moment: nothing tells clients to remember
 // that it was missing, nor for long where one is.
 func TestNothingIsRememberedForLong(t *testing.T) {
 	s, addr := served(t, 1)
@@ -107,7 +107,7 @@ func TestFailover(t *testing.T) {
 		if got := lookup(t, s, "10.0.1.2", "example.com", dns.TypeA); got != "NOERROR 192.0.2.0" {
 			t.Errorf("got %q", got)
 		}
-		if took := time.Since(start); i > 0 && took > askTime/2 {
+		if took := time.Since(start); i > 0 && took > queryTimeout/2 {
 			t.Errorf("question %d took %v", i, took)
 		}
 	}
@@ -143,7 +143,7 @@ func TestOwnServers(t *testing.T) {
 		if !internal {
 			want = append(want, "9.9.9.9:53", "10.0.1.1:53")
 		}
-		if got := (asker{me: h, all: []*host{h}}).servers(); !slices.Equal(got, want) {
+		if got := (client{me: h, all: []*host{h}}).servers(); !slices.Equal(got, want) {
 			t.Errorf("internal %v: got %v, want %v", internal, got, want)
 		}
 	}
@@ -178,7 +178,7 @@ func FuzzPackets(f *testing.F) {
 	})
 }
 
-// One in a thousand may take longer than the reported p99: eight askers at
+// One in a thousand may take longer than the reported p99: eight clients at
 // once, as many as the sockets let through.
 func BenchmarkAnswers(b *testing.B) {
 	for _, replicas := range []int{3, 200} {
@@ -191,9 +191,9 @@ func BenchmarkAnswers(b *testing.B) {
 			var mu sync.Mutex
 			var took []time.Duration
 			var wg sync.WaitGroup
-			const askers = 8
+			const clients = 8
 			b.ResetTimer()
-			for range askers {
+			for range clients {
 				wg.Go(func() {
 					c := new(dns.Client)
 					conn, err := c.Dial(addr)
@@ -203,7 +203,7 @@ func BenchmarkAnswers(b *testing.B) {
 					}
 					defer conn.Close()
 					var own []time.Duration
-					for range b.N/askers + 1 {
+					for range b.N/clients + 1 {
 						_, d, err := c.ExchangeWithConn(newQuestion(name, dns.TypeA), conn)
 						if err != nil {
 							b.Error(err)

@@ -33,10 +33,10 @@ type zone struct {
 	members map[string]*service         // by name; of the writer
 }
 
-// box is one container of this node as an asker.
-type box struct{ hosts atomic.Pointer[[]*host] }
+// sandbox is one container of this node as a client.
+type sandbox struct{ hosts atomic.Pointer[[]*host] }
 
-func (b *box) list() []*host {
+func (b *sandbox) list() []*host {
 	if p := b.hosts.Load(); p != nil {
 		return *p
 	}
@@ -47,13 +47,13 @@ func (b *box) list() []*host {
 // lock; whoever reads needs none, and sees of each name what it was before a
 // change or what it is after.
 type records struct {
-	zones map[string]*zone           // by network ID; of the writer
-	boxes map[string]*box            // by sandbox; of the writer
-	of    table[netip.Addr, []*host] // by address, over all networks: who asks
+	zones     map[string]*zone           // by network ID; of the writer
+	sandboxes map[string]*sandbox        // by sandbox; of the writer
+	of        table[netip.Addr, []*host] // by address, over all networks: who asks
 }
 
 func newRecords() *records {
-	return &records{zones: map[string]*zone{}, boxes: map[string]*box{}}
+	return &records{zones: map[string]*zone{}, sandboxes: map[string]*sandbox{}}
 }
 
 func fold(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }
@@ -133,21 +133,21 @@ func (r *records) enter(h *host) {
 	if h.Remote {
 		return
 	}
-	if h.box = r.boxes[h.Sandbox]; h.box == nil {
-		h.box = &box{}
-		r.boxes[h.Sandbox] = h.box
+	if h.sandbox = r.sandboxes[h.Sandbox]; h.sandbox == nil {
+		h.sandbox = &sandbox{}
+		r.sandboxes[h.Sandbox] = h.sandbox
 	}
-	list := slices.DeleteFunc(slices.Clone(h.box.list()), func(x *host) bool { return x.zone == h.zone })
+	list := slices.DeleteFunc(slices.Clone(h.sandbox.list()), func(x *host) bool { return x.zone == h.zone })
 	list = append(list, h)
 	slices.SortStableFunc(list, func(a, b *host) int { return a.Rank - b.Rank })
-	h.box.hosts.Store(&list)
+	h.sandbox.hosts.Store(&list)
 	for _, a := range h.Addrs {
 		r.of.set(a, append(slices.Clip(r.of.get(a)), h))
 	}
 }
 
 func (r *records) exit(h *host) {
-	if h.box == nil {
+	if h.sandbox == nil {
 		return
 	}
 	for _, a := range h.Addrs {
@@ -157,10 +157,10 @@ func (r *records) exit(h *host) {
 			r.of.drop(a)
 		}
 	}
-	list := swap(h.box.list(), h, nil)
-	h.box.hosts.Store(&list)
-	if len(list) == 0 && r.boxes[h.Sandbox] == h.box {
-		delete(r.boxes, h.Sandbox)
+	list := swap(h.sandbox.list(), h, nil)
+	h.sandbox.hosts.Store(&list)
+	if len(list) == 0 && r.sandboxes[h.Sandbox] == h.sandbox {
+		delete(r.sandboxes, h.Sandbox)
 	}
 }
 

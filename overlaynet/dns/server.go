@@ -101,8 +101,8 @@ func (s *Server) RemoveHost(sandbox, network string) {
 	s.records.removeHost(sandbox, network)
 }
 
-// Close stops serving and waits for all that it has begun; what the world has
-// not answered yet, nobody waits for any more.
+// Close stops serving and waits for all that it has begun; it abandons upstream
+// queries that have no answer yet.
 func (s *Server) Close() error {
 	s.listenMu.Lock()
 	for a, l := range s.listen {
@@ -110,7 +110,7 @@ func (s *Server) Close() error {
 		delete(s.listen, a)
 	}
 	s.listenMu.Unlock()
-	s.closed.Wait() // nobody begins an errand now
-	s.upstream.errands.Wait()
+	s.closed.Wait() // nobody begins an upstreamQuery now
+	s.upstream.queries.Wait()
 	return nil
 }

@@ -127,7 +127,7 @@ func TestServices(t *testing.T) {
 }
 
 // Names that several have: the own stack's service wins, over all networks of
-// the asker; a plain container's is beside it; what is ready wins over what is not.
+// the client; a plain container's is beside it; what is ready wins over what is not.
 func TestNamesOfSeveral(t *testing.T) {
 	b := book{t, fixture(t)}
 	b.zone("shop_default", "10.1.0.1")

@@ -13,7 +13,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// One question, asked a hundred times at once, goes out once; every asker gets
+// One question, asked a hundred times at once, goes out once; every client gets
 // the answer with his own number. What is not the same question goes out too.
 func TestTheSameQuestionGoesOutOnce(t *testing.T) {
 	var came atomic.Int32
@@ -25,9 +25,9 @@ func TestTheSameQuestionGoesOutOnce(t *testing.T) {
 		}
 		return truth(q)
 	}))
-	const askers = 100
+	const clients = 100
 	var wg sync.WaitGroup
-	for i := range askers {
+	for i := range clients {
 		wg.Go(func() {
 			from := []string{"10.0.1.2", "10.0.1.4", "10.0.2.5"}[i%3]
 			if got := lookup(t, s, from, "example.com", dns.TypeA); got != "NOERROR 192.0.2.1" {
@@ -35,7 +35,7 @@ func TestTheSameQuestionGoesOutOnce(t *testing.T) {
 			}
 		})
 	}
-	aboard(t, s, askers)
+	waiters(t, s, clients)
 	close(release)
 	wg.Wait()
 	if n := came.Load(); n != 1 {
@@ -43,31 +43,31 @@ func TestTheSameQuestionGoesOutOnce(t *testing.T) {
 	}
 	s.upstream.mu.Lock()
 	defer s.upstream.mu.Unlock()
-	if s.upstream.total+len(s.upstream.under)+len(s.upstream.flights) != 0 {
+	if s.upstream.total+len(s.upstream.inFlight)+len(s.upstream.flights) != 0 {
 		t.Errorf("left: %+v", s.upstream)
 	}
 }
 
-// aboard returns when all of so many askers wait for answers.
-func aboard(t *testing.T, s *Server, askers int) {
+// waiters returns when all of so many clients wait for answers.
+func waiters(t *testing.T, s *Server, clients int) {
 	t.Helper()
 	for start := time.Now(); ; runtime.Gosched() {
 		s.upstream.mu.Lock()
 		all := 0
 		for _, f := range s.upstream.flights {
-			all += f.aboard
+			all += f.waiters
 		}
 		s.upstream.mu.Unlock()
-		if all == askers {
+		if all == clients {
 			return
 		}
 		if time.Since(start) > 10*time.Second {
-			t.Fatalf("%d of %d askers wait for the same", all, askers)
+			t.Fatalf("%d of %d askers wait for the same", all, clients)
 		}
 	}
 }
 
-// A question that was put for one asker, who goes before it is answered, is put
+// A question that was put for one client, who goes before it is answered, is put
 // again for the other who waits for the same. One who waits and goes is told at
 // once.
 func TestTheFirstAskerGoes(t *testing.T) {
@@ -95,7 +95,7 @@ func TestTheFirstAskerGoes(t *testing.T) {
 	second := ask(t.Context(), "10.0.1.4")
 	short, leave := context.WithCancel(t.Context())
 	third := ask(short, "10.0.1.3")
-	aboard(t, s, 3)
+	waiters(t, s, 3)
 	leave()
 	if r := <-third; r[3]&15 != codeFailed || came.Load() != 1 {
 		t.Errorf("the third: %x", r)
@@ -124,7 +124,7 @@ func TestTheSameQuestionOverTCP(t *testing.T) {
 		if code != codeOK {
 			t.Fatal(code)
 		}
-		return (&errand{question: q, tcp: tcp}).key([]string{"192.0.2.1:53"})
+		return (&upstreamQuery{question: q, tcp: tcp}).key([]string{"192.0.2.1:53"})
 	}
 	for _, behind := range []string{"", "\x00tcp", "tcp", "tcp "} {
 		if key(true, "") == key(false, behind) {

@@ -10,49 +10,49 @@ import (
 )
 
 const (
-	askTime = 2 * time.Second // per server
-	askMost = 1024            // questions under way at once
-	askOne  = 256             // of one container
-	badMost = 256
-	badTime = 30 * time.Second // how long a server that did not answer is asked last
+	queryTimeout  = 2 * time.Second // per server
+	maxInFlight   = 1024            // questions under way at once
+	maxPerSandbox = 256             // of one container
+	maxBadServers = 256
+	badTime       = 30 * time.Second // how long a server that did not answer is asked last
 )
 
-// upstream asks the world.
+// upstream forwards questions to other resolvers.
 type upstream struct {
 	host    *hostFile
-	errands sync.WaitGroup // under way
+	queries sync.WaitGroup // under way
 
-	mu      sync.Mutex
-	under   map[*box]int         // guarded by mu: errands under way by container
-	total   int                  // guarded by mu: of all
-	flights map[string]*flight   // guarded by mu: questions under way, by what they ask whom
-	bad     map[string]time.Time // guarded by mu: servers that did not answer, and until when they are asked last
+	mu       sync.Mutex
+	inFlight map[*sandbox]int     // guarded by mu: queries under way by container
+	total    int                  // guarded by mu: of all
+	flights  map[string]*flight   // guarded by mu: questions under way, by what they ask whom
+	bad      map[string]time.Time // guarded by mu: servers that did not answer, and until when they are asked last
 }
 
-// flight is a question that is under way for one or several askers.
+// flight is a question that is under way for one or several clients.
 type flight struct {
-	aboard int // guarded by upstream.mu: how many wait for it
-	done   chan struct{}
-	reply  []byte // nil: nobody answered; set before done is closed
-	cut    bool   // the asker's network went before anybody could answer; set before done is closed
+	waiters int // guarded by upstream.mu: how many wait for it
+	done    chan struct{}
+	reply   []byte // nil: nobody answered; set before done is closed
+	cut     bool   // the client's network went before anybody could answer; set before done is closed
 }
 
 func newUpstream(path string) *upstream {
-	return &upstream{host: &hostFile{path: path}, under: map[*box]int{}, flights: map[string]*flight{}, bad: map[string]time.Time{}}
+	return &upstream{host: &hostFile{path: path}, inFlight: map[*sandbox]int{}, flights: map[string]*flight{}, bad: map[string]time.Time{}}
 }
 
 // start asks, until ctx ends, and hands the reply to done, later and from
 // another goroutine. It returns a reply itself, and does not ask, when too much
 // is under way.
-func (u *upstream) start(ctx context.Context, e *errand, done func([]byte)) []byte {
+func (u *upstream) start(ctx context.Context, e *upstreamQuery, done func([]byte)) []byte {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.total >= askMost || u.under[e.who] >= askOne {
+	if u.total >= maxInFlight || u.inFlight[e.who] >= maxPerSandbox {
 		return e.fail(nil, codeFailed)
 	}
 	u.total++
-	u.under[e.who]++
-	u.errands.Go(func() {
+	u.inFlight[e.who]++
+	u.queries.Go(func() {
 		reply := u.exchange(ctx, e)
 		u.ended(e.who)
 		done(reply)
@@ -60,26 +60,26 @@ func (u *upstream) start(ctx context.Context, e *errand, done func([]byte)) []by
 	return nil
 }
 
-func (u *upstream) ended(who *box) {
+func (u *upstream) ended(who *sandbox) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.total--
-	u.under[who]--
-	if u.under[who] == 0 {
-		delete(u.under, who)
+	u.inFlight[who]--
+	if u.inFlight[who] == 0 {
+		delete(u.inFlight, who)
 	}
 }
 
-// exchange always returns a reply. The same question of several askers, or of
+// exchange always returns a reply. The same question of several clients, or of
 // one that asks again, is put once.
-func (u *upstream) exchange(ctx context.Context, e *errand) []byte {
+func (u *upstream) exchange(ctx context.Context, e *upstreamQuery) []byte {
 	servers := e.servers
 	if len(servers) == 0 {
 		servers = u.host.servers()
 	}
 	key := e.key(servers)
-	f, leads := u.board(key)
-	for ; !leads; f, leads = u.board(key) { // and again if the first one may not go on
+	f, leads := u.joinFlight(key)
+	for ; !leads; f, leads = u.joinFlight(key) { // and again if the first one may not go on
 		select {
 		case <-f.done:
 		case <-ctx.Done():
@@ -104,7 +104,7 @@ func (u *upstream) exchange(ctx context.Context, e *errand) []byte {
 }
 
 // key is what makes a question the same as another.
-func (e *errand) key(servers []string) string {
+func (e *upstreamQuery) key(servers []string) string {
 	network := "udp "
 	if e.tcp {
 		network = "tcp "
@@ -112,20 +112,20 @@ func (e *errand) key(servers []string) string {
 	return network + strings.Join(servers, " ") + "\x00" + string(e.packet[2:])
 }
 
-// board returns the flight of a question; leads: it is new, and the caller's.
-func (u *upstream) board(key string) (f *flight, leads bool) {
+// joinFlight returns the flight of a question. If it is new, the caller leads it.
+func (u *upstream) joinFlight(key string) (f *flight, leads bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if f = u.flights[key]; f == nil {
 		f, leads = &flight{done: make(chan struct{})}, true
 		u.flights[key] = f
 	}
-	f.aboard++
+	f.waiters++
 	return f, leads
 }
 
-// own is a copy of a reply with the asker's number, and its way to write the name.
-func (e *errand) own(reply []byte) []byte {
+// own is a copy of a reply with the client's number, and its way to write the name.
+func (e *upstreamQuery) own(reply []byte) []byte {
 	reply = slices.Clone(reply)
 	copy(reply, e.packet[:2])
 	copy(reply[headerSize:e.end], e.packet[headerSize:e.end])
@@ -133,9 +133,9 @@ func (e *errand) own(reply []byte) []byte {
 }
 
 // ask puts the question to the servers in turn; nil: nobody answered.
-func (u *upstream) ask(ctx context.Context, e *errand, servers []string) (refused []byte) {
+func (u *upstream) ask(ctx context.Context, e *upstreamQuery, servers []string) (refused []byte) {
 	for _, s := range u.goodFirst(servers) {
-		m, err := e.put(ctx, s)
+		m, err := e.send(ctx, s)
 		if err != nil && ctx.Err() != nil {
 			return nil // which says nothing of the server
 		}
@@ -152,8 +152,8 @@ func (u *upstream) ask(ctx context.Context, e *errand, servers []string) (refuse
 	return refused
 }
 
-// fit truncates what is too long for the asker: to the question.
-func (e *errand) fit(reply []byte) []byte {
+// fit truncates what is too long for the client: to the question.
+func (e *upstreamQuery) fit(reply []byte) []byte {
 	if e.tcp || len(reply) <= e.size {
 		return reply
 	}
@@ -187,7 +187,7 @@ func (u *upstream) answered(server string, did bool) {
 		delete(u.bad, server)
 		return
 	}
-	if len(u.bad) > badMost { // containers may name any
+	if len(u.bad) > maxBadServers { // containers may name any
 		clear(u.bad)
 	}
 	u.bad[server] = time.Now().Add(badTime)

@@ -177,11 +177,11 @@ func TestOneAskerCannotTakeAllPlaces(t *testing.T) {
 	slow := rawServer(t, func(q []byte) [][]byte { <-release; return truth(q) })
 	s := fixture(t, rawServer(t, truth))
 	s.SetHost(desired.Host{Sandbox: "greedy", Network: "id-front", Addrs: addrList("10.0.1.9"), DNS: []string{slow}})
-	done := make(chan []byte, askOne+1)
-	for i := range askOne + 1 {
+	done := make(chan []byte, maxPerSandbox+1)
+	for i := range maxPerSandbox + 1 {
 		b, _ := newQuestion(fmt.Sprintf("n%d.example", i), dns.TypeA).Pack()
 		_, e := s.answer(b, netip.MustParseAddr("10.0.1.9"), netip.Addr{}, false, nil)
-		if r := s.upstream.start(t.Context(), e, func(r []byte) { done <- r }); (r != nil) != (i == askOne) {
+		if r := s.upstream.start(t.Context(), e, func(r []byte) { done <- r }); (r != nil) != (i == maxPerSandbox) {
 			t.Fatalf("question %d: %x", i, r)
 		}
 	}
@@ -189,7 +189,7 @@ func TestOneAskerCannotTakeAllPlaces(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	close(release)
-	for range askOne {
+	for range maxPerSandbox {
 		<-done
 	}
 }
@@ -323,7 +323,7 @@ func FuzzUpstream(f *testing.F) {
 			t.Fatal(code)
 		}
 		for _, tcp := range []bool{false, true} {
-			e := &errand{question: q, tcp: tcp}
+			e := &upstreamQuery{question: q, tcp: tcp}
 			m := e.accept(b, ask)
 			if m == nil {
 				continue
@@ -359,7 +359,7 @@ func TestCloseWaitsForNobody(t *testing.T) {
 	}
 	<-came
 	start := time.Now()
-	s.upstream.mu.Lock() // no errand ends
+	s.upstream.mu.Lock() // no upstreamQuery ends
 	closed := make(chan struct{})
 	go func() { s.Close(); close(closed) }()
 	select {
@@ -369,7 +369,7 @@ func TestCloseWaitsForNobody(t *testing.T) {
 	}
 	s.upstream.mu.Unlock()
 	<-closed
-	if took := time.Since(start); took > askTime*9/10 {
+	if took := time.Since(start); took > queryTimeout*9/10 {
 		t.Errorf("closing took %s: the world was waited for", took)
 	}
 	s.upstream.mu.Lock()

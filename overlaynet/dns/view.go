@@ -6,26 +6,26 @@ import (
 	"strings"
 )
 
-// asker is one container with a question.
-type asker struct {
+// client is one container with a question.
+type client struct {
 	me    *host // in the network where it asks
 	stack string
 	all   []*host // itself in each of its networks
 }
 
-// who finds the asker by its address and the address that was asked.
-func (r *records) who(from, at netip.Addr) (asker, bool) {
+// who finds the client by its address and the address that was asked.
+func (r *records) who(from, at netip.Addr) (client, bool) {
 	list := r.of.get(from)
 	for _, h := range list {
 		if len(list) > 1 && at.IsValid() && !slices.Contains(h.zone.now.Load().Gateways, at) {
 			continue
 		}
-		return asker{me: h, stack: stackOf(h.Service), all: h.box.list()}, true
+		return client{me: h, stack: stackOf(h.Service), all: h.sandbox.list()}, true
 	}
-	return asker{}, false
+	return client{}, false
 }
 
-// found is one group of addresses that an asker may have.
+// found is one group of addresses that a client may have.
 type found struct {
 	*group
 	me    *host
@@ -44,10 +44,10 @@ func (f found) list() addrs {
 	return f.addrs
 }
 
-// lookup returns what a name means in the asker's networks; nil: nothing. Of
-// services that are called alike those of the asker's own stack win, and of
+// lookup returns what a name means in the client's networks; nil: nothing. Of
+// services that are called alike those of the client's own stack win, and of
 // what remains that which is ready.
-func (a asker) lookup(name string, out []found) []found {
+func (a client) lookup(name string, out []found) []found {
 	for _, h := range a.all {
 		out = h.find(name, out)
 	}
@@ -98,8 +98,8 @@ func (h *host) of(e *entry, tasks bool, out []found) []found {
 	return out
 }
 
-// reverse returns the name of an address in the asker's networks.
-func (a asker) reverse(addr netip.Addr) (string, bool) {
+// reverse returns the name of an address in the client's networks.
+func (a client) reverse(addr netip.Addr) (string, bool) {
 	for _, h := range a.all {
 		if x := h.zone.addrs.get(addr); x != nil && len(x.Names) > 0 {
 			return fold(x.Names[0]) + "." + h.zone.suffix(), true
@@ -111,14 +111,14 @@ func (a asker) reverse(addr netip.Addr) (string, bool) {
 	return "", false
 }
 
-// outside tells whether the asker may ask the world.
-func (a asker) outside() bool {
+// outside reports whether the client may use upstream resolvers.
+func (a client) outside() bool {
 	return slices.ContainsFunc(a.all, func(h *host) bool { return !h.zone.now.Load().Internal })
 }
 
-// servers are the asker's own resolvers that it may ask; none, although it has
+// servers are the client's own resolvers that it may ask; none, although it has
 // some: it is in internal networks only, and they are not in these.
-func (a asker) servers() (out []string) {
+func (a client) servers() (out []string) {
 	for _, s := range a.me.DNS {
 		switch {
 		case a.near(s):
@@ -130,10 +130,10 @@ func (a asker) servers() (out []string) {
 	return out
 }
 
-// near tells whether a server runs in the asker itself or in one of its
+// near tells whether a server runs in the client itself or in one of its
 // networks: then it is asked from there, as the node may not reach it or may be
 // no one whom it answers. A gateway is the resolver itself.
-func (a asker) near(server string) bool {
+func (a client) near(server string) bool {
 	addr, err := netip.ParseAddr(server)
 	if err != nil {
 		return false

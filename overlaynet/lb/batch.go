@@ -10,7 +10,7 @@ import (
 	"github.com/google/nftables/userdata"
 )
 
-// batch collects the messages of one transaction, or, with a picture, what
+// batch collects the messages of one transaction, or, with a listing, what
 // they would make. What is written comes in an order in which the kernel takes
 // it, whatever the order of the calls: elements go, chains go, chains and rules
 // come, elements come.
@@ -18,7 +18,7 @@ type batch struct {
 	c    *nftables.Conn
 	t    *nftables.Table
 	host string   // its name
-	into *picture // nil: the messages are sent
+	into *listing // nil: the messages are sent
 	err  error
 	any  bool // there are messages
 

@@ -24,17 +24,17 @@ func (r *Rules) Check(context.Context) (bool, error) {
 	if !r.built {
 		return false, nil
 	}
-	if err := r.meetLocked(); err != nil {
+	if err := r.openFirewallsLocked(); err != nil {
 		return false, fmt.Errorf("packet filter: beside other programs' rules: %w", err)
 	}
 	m := r.model
 	m.bridged = seesBridges() // it may have been loaded meanwhile
-	want := &batch{t: r.table, into: newPicture()}
+	want := &batch{t: r.table, into: newListing()}
 	want.content(m)
 	if err := want.finish(); err != nil {
 		return false, fmt.Errorf("packet filter: compare: %w", err)
 	}
-	have, err := r.seeLocked()
+	have, err := r.listLocked()
 	if err != nil {
 		return false, fmt.Errorf("packet filter: read: %w", err)
 	}
@@ -49,13 +49,13 @@ func (r *Rules) Check(context.Context) (bool, error) {
 	return true, nil
 }
 
-// picture is the content of a table in a form that can be compared: lines by
+// listing is the content of a table in a form that can be compared: lines by
 // the name of their chain ("chain forward") or set ("set any4").
-type picture struct{ lines map[string][]string }
+type listing struct{ lines map[string][]string }
 
-func newPicture() *picture { return &picture{map[string][]string{}} }
+func newListing() *listing { return &listing{map[string][]string{}} }
 
-func (p *picture) chain(ch *nftables.Chain) {
+func (p *listing) chain(ch *nftables.Chain) {
 	line := "chain"
 	if ch.Hooknum != nil && ch.Priority != nil && ch.Policy != nil {
 		line = fmt.Sprintf("hook %d priority %d policy %d", *ch.Hooknum, *ch.Priority, *ch.Policy)
@@ -63,13 +63,13 @@ func (p *picture) chain(ch *nftables.Chain) {
 	p.lines["chain "+ch.Name] = append(p.lines["chain "+ch.Name], line)
 }
 
-func (p *picture) rule(chain, tag string) {
+func (p *listing) rule(chain, tag string) {
 	p.lines["chain "+chain] = append(p.lines["chain "+chain], tag)
 }
 
-func (p *picture) set(name string) { p.lines["set "+name] = append(p.lines["set "+name], "") }
+func (p *listing) set(name string) { p.lines["set "+name] = append(p.lines["set "+name], "") }
 
-func (p *picture) element(set string, e nftables.SetElement) {
+func (p *listing) element(set string, e nftables.SetElement) {
 	line := hex.EncodeToString(e.Key)
 	if len(e.KeyEnd) > 0 {
 		line += "-" + hex.EncodeToString(e.KeyEnd)
@@ -86,7 +86,7 @@ func (p *picture) element(set string, e nftables.SetElement) {
 }
 
 // differs names the first chain or set that is not alike; "" when all are.
-func (p *picture) differs(have *picture) string {
+func (p *listing) differs(have *listing) string {
 	names := map[string]bool{}
 	for n := range p.lines {
 		names[n] = true
@@ -111,14 +111,14 @@ func (p *picture) differs(have *picture) string {
 	return ""
 }
 
-// seeLocked reads the table.
-func (r *Rules) seeLocked() (*picture, error) {
+// listLocked reads the table.
+func (r *Rules) listLocked() (*listing, error) {
 	c, err := nftables.New(nftables.AsLasting()) // its own: an error in a dump leaves answers behind
 	if err != nil {
 		return nil, err
 	}
 	defer c.CloseLasting()
-	have := newPicture()
+	have := newListing()
 	chains, err := c.ListChainsOfTableFamily(r.table.Family)
 	if err != nil {
 		return nil, err

@@ -42,13 +42,13 @@ func (b *batch) change(m model, c datapath.Change) {
 		}
 	}
 	for a, here := range c.Hairpins {
-		if m.locals[a] != here {
-			b.local(a, edit(here))
+		if m.hairpins[a] != here {
+			b.hairpin(a, edit(here))
 		}
 	}
 	for f, on := range c.MeshTargets {
-		if m.inlets[f] != on {
-			b.inlet(f, edit(on))
+		if m.meshTargets[f] != on {
+			b.meshTarget(f, edit(on))
 		}
 	}
 	if c.Inbound != nil {
@@ -223,8 +223,8 @@ func (b *batch) resolver(a netip.Addr, old, next uint16) {
 	}
 }
 
-// local lets a container reach itself through a virtual address or a published
+// hairpin lets a container reach itself through a virtual address or a published
 // port: what comes back to its sender has the node's address.
-func (b *batch) local(a netip.Addr, do edit) {
+func (b *batch) hairpin(a netip.Addr, do edit) {
 	b.edit(either(a, b.self4, b.self6), do, nftables.SetElement{Key: append(a.AsSlice(), a.AsSlice()...)})
 }

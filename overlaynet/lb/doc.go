@@ -18,7 +18,7 @@
 //
 // Other firewalls: a packet must pass every base chain of the hook, so where a
 // foreign forward chain is closed (ufw, Docker, firewalld), two marked rules
-// per bridge are put into it; see neighbours.go.
+// per bridge are put into it; see firewall.go.
 //
 // What the kernel cannot translate is connections to ::1, and IPv6
 // connections to containers that have IPv4 only: the reserved socket of each

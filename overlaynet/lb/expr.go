@@ -154,10 +154,10 @@ func ctNoDNAT() []expr.Any {
 	return exprs
 }
 
-// wayBack matches a packet whose answer would leave by the link that it came in
-// through, wayOn one that would itself; with CmpOpEq those that would not.
-func wayBack(op expr.CmpOp) []expr.Any { return onSameLink(&expr.Fib{FlagSADDR: true}, op) }
-func wayOn(op expr.CmpOp) []expr.Any   { return onSameLink(&expr.Fib{FlagDADDR: true}, op) }
+// replyDirection matches a packet whose answer would leave by the link that it came in
+// through, originalDirection one that would itself; with CmpOpEq those that would not.
+func replyDirection(op expr.CmpOp) []expr.Any    { return onSameLink(&expr.Fib{FlagSADDR: true}, op) }
+func originalDirection(op expr.CmpOp) []expr.Any { return onSameLink(&expr.Fib{FlagDADDR: true}, op) }
 
 func onSameLink(fib *expr.Fib, op expr.CmpOp) []expr.Any {
 	fib.Register, fib.ResultOIF, fib.FlagIIF = reg1, true, true

@@ -36,7 +36,7 @@ func (b *batch) forgedChains() []fixedChain {
 		// nobody is translated, and what is known there stays there.
 		b.regular(stranger,
 			rule(family(unix.NFPROTO_IPV6), linkLocal(saddr6(reg1)), verdict(expr.VerdictReturn)),
-			rule(wayOn(expr.CmpOpNeq), accept),
+			rule(originalDirection(expr.CmpOpNeq), accept),
 			rule(&expr.Fib{Register: reg1, ResultOIFNAME: true, FlagSADDR: true}, inSet(b.bridges(), false), drop),
 		),
 		// A tunnel sends to its port, not from it, and is not tracked. An answer to

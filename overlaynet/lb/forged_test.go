@@ -122,7 +122,7 @@ func TestPublishedPortsAnswerNoForgedSenders(t *testing.T) {
 	l.apply(datapath.Change{
 		Inbound: &desired.Inbound{Port: 4789, Peers: nodes},
 		Frontends: map[desired.Frontend][]desired.Backend{
-			front("udp", "0.0.0.0:8080"): {{Addr: mate.v4, Port: 80}}, front("udp", "[::]:8080"): {{Addr: mate.v6, Port: 80}}},
+			frontend("udp", "0.0.0.0:8080"): {{Addr: mate.v4, Port: 80}}, frontend("udp", "[::]:8080"): {{Addr: mate.v6, Port: 80}}},
 	})
 	for _, to := range []string{"192.0.2.1:8080", "[2001:db8::1]:8080"} {
 		if got := answerAs(t, out, 5000, to); got == "" {

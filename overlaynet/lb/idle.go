@@ -18,29 +18,29 @@ const (
 	idleHalfOpen = 24 * 3600 // s
 )
 
-var lasting = expr.CtTimeout{L3Proto: unix.NFPROTO_IPV4, L4Proto: unix.IPPROTO_TCP, Policy: expr.CtStatePolicyTimeout{
+var idleTimeout = expr.CtTimeout{L3Proto: unix.NFPROTO_IPV4, L4Proto: unix.IPPROTO_TCP, Policy: expr.CtStatePolicyTimeout{
 	expr.CtStateTCPESTABLISHED: idleDays * 24 * 3600,
 	expr.CtStateTCPCLOSEWAIT:   idleHalfOpen,
 	expr.CtStateTCPFINWAIT:     idleHalfOpen,
 }}
 
-const lastingName = "lasting"
+const idleTimeoutName = "lasting"
 
 // lastingMu: marshalling writes the library's table of defaults.
 var lastingMu sync.Mutex
 
-// addLasting adds the timeouts, on kernels that know such.
-func (b *batch) addLasting() {
+// addIdleTimeout adds the timeouts, on kernels that know such.
+func (b *batch) addIdleTimeout() {
 	b.later = append(b.later, func() {
 		if b.into == nil {
 			lastingMu.Lock()
 			defer lastingMu.Unlock()
-			b.c.AddObj(&nftables.NamedObj{Table: b.t, Name: lastingName, Type: nftables.ObjTypeCtTimeout, Obj: &lasting})
+			b.c.AddObj(&nftables.NamedObj{Table: b.t, Name: idleTimeoutName, Type: nftables.ObjTypeCtTimeout, Obj: &idleTimeout})
 		}
 	})
 }
 
 // last gives a new TCP connection of a container the timeouts.
 func (b *batch) last() []expr.Any {
-	return rule(ofTCP(), ifIn(b.bridges(), false), &expr.Objref{Type: int(nftables.ObjTypeCtTimeout), Name: lastingName})
+	return rule(ofTCP(), ifIn(b.bridges(), false), &expr.Objref{Type: int(nftables.ObjTypeCtTimeout), Name: idleTimeoutName})
 }

@@ -19,7 +19,7 @@ import (
 // Published ports reach tasks of other nodes over the mesh, a link of their
 // own. The node asked translates the address and marks the connection, and
 // routes by that mark. The task's node notes from which node the connection
-// came, and marks the task's answers for the way back. docs/networking.md has
+// came, and marks the task's answers for the way back. docs/data-path.md has
 // the whole path.
 
 // The sets of the mesh.
@@ -76,8 +76,8 @@ func edits[K, V comparable](old, next map[K]V, f func(K, V, edit)) {
 	}
 }
 
-// inlet opens a task's port to what comes over the mesh.
-func (b *batch) inlet(f desired.Frontend, do edit) {
+// meshTarget opens a task's port to what comes over the mesh.
+func (b *batch) meshTarget(f desired.Frontend, do edit) {
 	b.edit(either(f.Addr, b.meshIn4, b.meshIn6), do, nftables.SetElement{Key: key(f.Addr, f.Protocol, f.Port)})
 }
 

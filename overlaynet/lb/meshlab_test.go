@@ -188,13 +188,13 @@ func (h *meshHost) remotes() (out []desired.Remote) {
 	for a, n := range h.lab.tasks {
 		if int(n) != h.n {
 			b := a.AsSlice()
-			out = append(out, desired.Remote{Addrs: []netip.Addr{a}, MAC: frontMAC(int(b[len(b)-1])), Via: h.lab.underlay(int(n))})
+			out = append(out, desired.Remote{Addrs: []netip.Addr{a}, MAC: containerMAC(int(b[len(b)-1])), Via: h.lab.underlay(int(n))})
 		}
 	}
 	return out
 }
 
-func frontMAC(c int) string { return fmt.Sprintf("02:42:0a:14:00:%02x", c) }
+func containerMAC(c int) string { return fmt.Sprintf("02:42:0a:14:00:%02x", c) }
 
 // run starts a task with the server NAME REMOTE-ADDRESS on port 80; its
 // addresses are 10.20.0.C and fd20::C. only4: it has no IPv6 address.
@@ -203,7 +203,7 @@ func (h *meshHost) run(c int, only4 bool) (path string) {
 	s := h.segment()
 	h.do(func() error { return h.links.SetSegment(context.Background(), s) })
 	p := desired.Plug{
-		Segment: s, Host: fmt.Sprintf("%sv%d", overlaynet.Mark(h.dir), c), Interface: "eth0", MAC: frontMAC(c),
+		Segment: s, Host: fmt.Sprintf("%sv%d", overlaynet.Mark(h.dir), c), Interface: "eth0", MAC: containerMAC(c),
 		Addrs:    []netip.Prefix{netip.MustParsePrefix(fmt.Sprintf("10.20.0.%d/24", c))},
 		Gateway4: s.Gateways[0].Addr(),
 	}

@@ -32,13 +32,13 @@ func TestMeshRules(t *testing.T) {
 	states := []datapath.Change{
 		{Inbound: inboundOf("")},
 		{Inbound: inboundOf("dhtestmesh", 2)},
-		{Inbound: inboundOf("dhtestmesh", 3, 4), MeshTargets: map[desired.Frontend]bool{front("tcp", "10.1.0.2:80"): true, front("udp", "[fd01::2]:80"): true}},
+		{Inbound: inboundOf("dhtestmesh", 3, 4), MeshTargets: map[desired.Frontend]bool{frontend("tcp", "10.1.0.2:80"): true, frontend("udp", "[fd01::2]:80"): true}},
 		{Inbound: inboundOf("dhothermesh", 2, 4)},
 		{Inbound: inboundOf("", 2, 4)},
 	}
 	remote := backs("10.1.0.2:8080", "10.1.0.9:8080")
 	remote[1].Remote = true
-	f := front("tcp", "0.0.0.0:80")
+	f := frontend("tcp", "0.0.0.0:80")
 	pools := [][]desired.Backend{remote, remote[:1], nil, remote[1:]}
 	merged := func(i int) datapath.Change {
 		c := full()

@@ -11,28 +11,28 @@ import (
 
 // model is the content of the table, as data.
 type model struct {
-	segments  map[string]desired.Segment
-	virtuals  map[string]map[netip.Addr]desired.Pool // by network; programmed while that is a segment
-	frontends map[desired.Frontend]desired.Pool
-	resolvers map[netip.Addr]uint16
-	locals    map[netip.Addr]bool
-	inbound   desired.Inbound
-	inlets    map[desired.Frontend]bool
-	lasting   bool // this kernel has timeouts of our own
-	bridged   bool // frames inside a bridge pass the packet filter on this host
+	segments    map[string]desired.Segment
+	virtuals    map[string]map[netip.Addr]desired.Pool // by network; programmed while that is a segment
+	frontends   map[desired.Frontend]desired.Pool
+	resolvers   map[netip.Addr]uint16
+	hairpins    map[netip.Addr]bool
+	inbound     desired.Inbound
+	meshTargets map[desired.Frontend]bool
+	idleTimeout bool // this kernel has timeouts of our own
+	bridged     bool // frames inside a bridge pass the packet filter on this host
 }
 
 func newModel() model {
 	return model{
 		segments: map[string]desired.Segment{}, virtuals: map[string]map[netip.Addr]desired.Pool{},
-		frontends: map[desired.Frontend]desired.Pool{}, resolvers: map[netip.Addr]uint16{}, locals: map[netip.Addr]bool{},
-		inlets: map[desired.Frontend]bool{}, lasting: true,
+		frontends: map[desired.Frontend]desired.Pool{}, resolvers: map[netip.Addr]uint16{}, hairpins: map[netip.Addr]bool{},
+		meshTargets: map[desired.Frontend]bool{}, idleTimeout: true,
 	}
 }
 
 // clone is for what is rare: an ordinary change costs what it changes.
 func (m model) clone() model {
-	c := model{maps.Clone(m.segments), map[string]map[netip.Addr]desired.Pool{}, maps.Clone(m.frontends), maps.Clone(m.resolvers), maps.Clone(m.locals), m.inbound, maps.Clone(m.inlets), m.lasting, m.bridged}
+	c := model{maps.Clone(m.segments), map[string]map[netip.Addr]desired.Pool{}, maps.Clone(m.frontends), maps.Clone(m.resolvers), maps.Clone(m.hairpins), m.inbound, maps.Clone(m.meshTargets), m.idleTimeout, m.bridged}
 	for id, pools := range m.virtuals {
 		c.virtuals[id] = maps.Clone(pools)
 	}
@@ -41,7 +41,7 @@ func (m model) clone() model {
 
 // empty tells whether no table is needed.
 func (m model) empty() bool {
-	return len(m.segments)+len(m.frontends)+len(m.resolvers) == 0 && m.inbound.Port == 0 && len(m.inlets) == 0
+	return len(m.segments)+len(m.frontends)+len(m.resolvers) == 0 && m.inbound.Port == 0 && len(m.meshTargets) == 0
 }
 
 // place is where a virtual address is programmed: the bridge that it is asked
@@ -166,16 +166,16 @@ func (m *model) merge(c datapath.Change) {
 	}
 	for a, here := range c.Hairpins {
 		if here {
-			m.locals[a] = true
+			m.hairpins[a] = true
 		} else {
-			delete(m.locals, a)
+			delete(m.hairpins, a)
 		}
 	}
 	for f, on := range c.MeshTargets {
 		if on {
-			m.inlets[f] = true
+			m.meshTargets[f] = true
 		} else {
-			delete(m.inlets, f)
+			delete(m.meshTargets, f)
 		}
 	}
 	if c.Inbound != nil {
@@ -202,7 +202,7 @@ func (m *model) setVirtual(v datapath.Virtual, p *desired.Pool) {
 func (m model) whole() datapath.Change {
 	c := datapath.Change{
 		Segments: map[string]*desired.Segment{}, Frontends: map[desired.Frontend][]desired.Backend{}, Resolvers: m.resolvers,
-		Sticky: map[desired.Frontend]bool{}, Virtuals: map[datapath.Virtual]*desired.Pool{}, Hairpins: m.locals, Inbound: &m.inbound, MeshTargets: m.inlets,
+		Sticky: map[desired.Frontend]bool{}, Virtuals: map[datapath.Virtual]*desired.Pool{}, Hairpins: m.hairpins, Inbound: &m.inbound, MeshTargets: m.meshTargets,
 	}
 	for id, s := range m.segments {
 		c.Segments[id] = &s

@@ -25,7 +25,7 @@ func TestLargePools(t *testing.T) {
 		to4 = append(to4, desired.Backend{Addr: netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}), Port: 80})
 		to6 = append(to6, desired.Backend{Addr: netip.AddrFrom16([16]byte{0: 0xfd, 14: byte(i >> 8), 15: byte(i)}), Port: 80})
 	}
-	change := datapath.Change{Frontends: map[desired.Frontend][]desired.Backend{front("tcp", "0.0.0.0:80"): to4, front("tcp", "[::]:80"): to6}}
+	change := datapath.Change{Frontends: map[desired.Frontend][]desired.Backend{frontend("tcp", "0.0.0.0:80"): to4, frontend("tcp", "[::]:80"): to6}}
 	nettest.Must(t, r.Apply(ctx, change))
 	list := ruleset(t)
 	if n := strings.Count(list, " . 80"); n < 2*tasks {

@@ -51,7 +51,7 @@ func TestHoldersAreNamed(t *testing.T) {
 			want, outcome, _ := strings.Cut(c.want, " ")
 			name := fmt.Sprintf("%s %s held, %s/%s wanted", network, addr, want, proto)
 			release := hold(t, network, addr)
-			r, err := ports.Reserve(front(proto, want))
+			r, err := ports.Reserve(frontend(proto, want))
 			release()
 			var taken *hostport.TakenError
 			switch {
@@ -99,7 +99,7 @@ func TestForeignProgramIsNamed(t *testing.T) {
 	if _, err := out.Read(make([]byte, 2)); err != nil {
 		t.Fatal(err)
 	}
-	_, err = lb.NewPorts(nil).Reserve(front("tcp", "0.0.0.0:8080"))
+	_, err = lb.NewPorts(nil).Reserve(frontend("tcp", "0.0.0.0:8080"))
 	if want := fmt.Sprintf("port 0.0.0.0:8080/tcp is in use by process python3 (pid %d)", cmd.Process.Pid); err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}

@@ -89,7 +89,7 @@ func (r *Rules) Apply(_ context.Context, c datapath.Change) error {
 	err := r.commitLocked(jobs)
 	r.meshed = r.meshed || slices.ContainsFunc(jobs, func(x *job) bool { return x.change.Inbound != nil })
 	if err == nil && slices.ContainsFunc(jobs, func(x *job) bool { return len(x.change.Segments) > 0 || x.change.Inbound != nil }) {
-		if err := r.meetLocked(); err != nil { // a network of ours works without, on most hosts
+		if err := r.openFirewallsLocked(); err != nil { // a network of ours works without, on most hosts
 			r.log.Warn("packet filter: beside other programs' rules", "error", err)
 		}
 	}
@@ -127,8 +127,8 @@ func (r *Rules) rebuildLocked(m model) error {
 	m.bridged = seesBridges()
 	r.gone = false
 	err := r.transactLocked(func(b *batch) { b.rebuild(m) })
-	if err != nil && m.lasting { // a kernel without CONFIG_NF_CONNTRACK_TIMEOUT, perhaps
-		m.lasting = false
+	if err != nil && m.idleTimeout { // a kernel without CONFIG_NF_CONNTRACK_TIMEOUT, perhaps
+		m.idleTimeout = false
 		if again := r.transactLocked(func(b *batch) { b.rebuild(m) }); again == nil {
 			r.log.Warn("packet filter: idle connections are forgotten after net.netfilter.nf_conntrack_tcp_timeout_established", "error", err)
 			err = nil
@@ -155,7 +155,7 @@ func (r *Rules) Clear(context.Context) error {
 	defer r.mu.Unlock()
 	r.gone, r.meshed = false, true // whatever we believe
 	r.model = newModel()
-	return errors.Join(r.meetLocked(), r.dropLocked())
+	return errors.Join(r.openFirewallsLocked(), r.dropLocked())
 }
 
 // dropIfEmptyLocked leaves no table behind when the last network goes.

@@ -18,7 +18,7 @@ import (
 	"github.com/dhow-project/dhow/overlaynet/nettest"
 )
 
-func front(proto, addr string) desired.Frontend {
+func frontend(proto, addr string) desired.Frontend {
 	ap := netip.MustParseAddrPort(addr)
 	return desired.Frontend{Protocol: proto, Addr: ap.Addr(), Port: ap.Port()}
 }
@@ -48,13 +48,13 @@ func full() datapath.Change {
 	return datapath.Change{
 		Segments: map[string]*desired.Segment{"a": a, "inner": inner},
 		Frontends: map[desired.Frontend][]desired.Backend{
-			front("tcp", "0.0.0.0:80"):    backs("10.1.0.2:8080", "10.1.0.3:8080"),
-			front("tcp", "[::]:80"):       backs("[fd01::2]:8080"),
-			front("udp", "192.0.2.1:53"):  backs("10.1.0.2:53"),
-			front("tcp", "[fd09::1]:443"): backs("[fd01::2]:443", "[fd01::3]:443"),
-			front("sctp", "0.0.0.0:99"):   backs("10.1.0.2:99"),
+			frontend("tcp", "0.0.0.0:80"):    backs("10.1.0.2:8080", "10.1.0.3:8080"),
+			frontend("tcp", "[::]:80"):       backs("[fd01::2]:8080"),
+			frontend("udp", "192.0.2.1:53"):  backs("10.1.0.2:53"),
+			frontend("tcp", "[fd09::1]:443"): backs("[fd01::2]:443", "[fd01::3]:443"),
+			frontend("sctp", "0.0.0.0:99"):   backs("10.1.0.2:99"),
 		},
-		Sticky:    map[desired.Frontend]bool{front("tcp", "[fd09::1]:443"): true},
+		Sticky:    map[desired.Frontend]bool{frontend("tcp", "[fd09::1]:443"): true},
 		Resolvers: map[netip.Addr]uint16{netip.MustParseAddr("10.1.0.1"): 53, netip.MustParseAddr("10.3.0.1"): 5353},
 		Virtuals: map[datapath.Virtual]*desired.Pool{
 			{Network: "a", Addr: netip.MustParseAddr("10.1.9.1")}:         {Backends: anyPort("10.1.0.2", "10.1.0.3")},
@@ -162,7 +162,7 @@ func TestApplyAfterFlush(t *testing.T) {
 	nettest.Run(t, "nft", "flush ruleset")
 	nettest.Run(t, "nft", "add table ip theirs; add chain ip theirs c; add rule ip theirs c drop")
 	theirs := ruleset(t)
-	add := front("tcp", "0.0.0.0:90")
+	add := frontend("tcp", "0.0.0.0:90")
 	nettest.Must(t, r.Apply(ctx, datapath.Change{Frontends: map[desired.Frontend][]desired.Backend{add: backs("10.1.0.2:90")}}))
 	got := ruleset(t)
 	if !strings.Contains(got, "tcp . 80 ") || !strings.Contains(got, "tcp . 90 ") || !strings.Contains(got, "table ip theirs") {
@@ -198,12 +198,12 @@ func TestEveryContentFromEveryOther(t *testing.T) {
 				c.Segments[id] = nil
 			}
 		}
-		fronts := make([]desired.Frontend, 0, len(all.Frontends))
+		frontends := make([]desired.Frontend, 0, len(all.Frontends))
 		for f := range all.Frontends {
-			fronts = append(fronts, f)
+			frontends = append(frontends, f)
 		}
-		slices.SortFunc(fronts, func(a, b desired.Frontend) int { return strings.Compare(a.String(), b.String()) })
-		for _, f := range fronts {
+		slices.SortFunc(frontends, func(a, b desired.Frontend) int { return strings.Compare(a.String(), b.String()) })
+		for _, f := range frontends {
 			to := all.Frontends[f]
 			c.Frontends[f] = slices.Clone(to[:rapid.IntRange(0, len(to)).Draw(rt, f.String())])
 			c.Sticky[f] = rapid.Bool().Draw(rt, "sticky "+f.String())
@@ -278,7 +278,7 @@ func TestConcurrentChanges(t *testing.T) {
 	errs := make(chan error)
 	for i := range 50 {
 		go func() {
-			f := front("tcp", fmt.Sprintf("0.0.0.0:%d", 1000+i))
+			f := frontend("tcp", fmt.Sprintf("0.0.0.0:%d", 1000+i))
 			errs <- r.Apply(ctx, datapath.Change{Frontends: map[desired.Frontend][]desired.Backend{f: backs("10.1.0.2:80")}})
 		}()
 	}

@@ -29,7 +29,7 @@ func many() datapath.Change {
 			c.Hairpins[b.Addr] = true
 		}
 		if i < 200 {
-			c.Frontends[front("tcp", fmt.Sprintf("0.0.0.0:%d", 20000+i))] = backs(fmt.Sprintf("10.1.%d.2:80", i), fmt.Sprintf("10.1.%d.3:80", i))
+			c.Frontends[frontend("tcp", fmt.Sprintf("0.0.0.0:%d", 20000+i))] = backs(fmt.Sprintf("10.1.%d.2:80", i), fmt.Sprintf("10.1.%d.3:80", i))
 		}
 	}
 	return c

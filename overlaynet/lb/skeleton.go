@@ -72,8 +72,8 @@ func (b *batch) content(m model) {
 	for _, s := range b.sets() {
 		b.addSet(s)
 	}
-	if m.lasting {
-		b.addLasting()
+	if m.idleTimeout {
+		b.addIdleTimeout()
 	}
 	for _, ch := range b.skeleton(m) {
 		b.addChain(ch.chain)
@@ -117,7 +117,7 @@ const (
 func (b *batch) skeleton(m model) []fixedChain {
 	out := append(b.meshHooks(), b.leads()...)
 	out = append(append(out, b.tunnelChains()...), b.forgedChains()...)
-	return append(out, b.raw(), b.prerouting(), b.output(), b.input(), b.forward(m.lasting), b.postrouting(m.bridged))
+	return append(out, b.raw(), b.prerouting(), b.output(), b.input(), b.forward(m.idleTimeout), b.postrouting(m.bridged))
 }
 
 func (b *batch) leads() []fixedChain {
@@ -165,7 +165,7 @@ func (b *batch) prerouting() fixedChain {
 	return b.base("prerouting", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest,
 		rule(inLoopback(daddr4(reg1)), verdict(expr.VerdictReturn)), // from outside: never ours
 		rule(b.fromTunnel(), jump(posing)),
-		rule(ifIn(b.bridges(), false), wayBack(expr.CmpOpEq), jump(stranger)),
+		rule(ifIn(b.bridges(), false), replyDirection(expr.CmpOpEq), jump(stranger)),
 		rule(family(unix.NFPROTO_IPV4), iifname(reg1), daddr4(reg2), vmap(b.vip4())),
 		rule(family(unix.NFPROTO_IPV6), iifname(reg1), daddr6(reg2), vmap(b.vip6())),
 		rule(b.toVirtual4(), ifIn(b.bridges(), false), goTo(refuse)),
@@ -208,12 +208,12 @@ func (b *batch) input() fixedChain {
 	)
 }
 
-func (b *batch) forward(lasting bool) fixedChain {
+func (b *batch) forward(idleTimeout bool) fixedChain {
 	rules := [][]expr.Any{
 		rule(ctKnown(), goTo(known)),
 		rule(ctBits(expr.CtKeySTATE, expr.CtStateBitINVALID), jump(invalid)),
 	}
-	if lasting {
+	if idleTimeout {
 		rules = append(rules, b.last())
 	}
 	return b.base("forward", nftables.ChainTypeFilter, nftables.ChainHookForward, *nftables.ChainPriorityFilter, append(rules,

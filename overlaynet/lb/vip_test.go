@@ -150,7 +150,7 @@ func TestStickyClients(t *testing.T) {
 	nettest.Run(t, "nsenter", "--net="+many.path, "sh", "-c", script.String())
 	boxes := []box{l.run(1, 3), l.run(1, 4), l.run(1, 5), l.run(1, 6)}
 	v4, v6 := vip(1, 1)
-	published := front("tcp", "0.0.0.0:8080")
+	published := frontend("tcp", "0.0.0.0:8080")
 	publish := func(to ...box) {
 		l.serve(1, 1, true, to...)
 		var backs []desired.Backend

@@ -12,8 +12,8 @@ type mac [6]byte
 
 const sticky = 0x40 // NTF_STICKY of linux/neighbour.h
 
-// The requests for neighbours of a bridge and for the ways to hardware
-// addresses. A way is two entries, made and removed by one request: in the
+// The requests for neighbours of a bridge and for the forwarding database (FDB) of hardware
+// addresses. Each has two entries, made and removed by one request: in the
 // bridge, to the tunnel's port, and in the tunnel, to a node.
 
 func neighbour(bridge int, addr netip.Addr, to mac) *nl.NetlinkRequest {
@@ -35,9 +35,9 @@ func noNeighbour(bridge int, addr netip.Addr) *nl.NetlinkRequest {
 // it wants PERMANENT, which would mean the bridge itself there, or REACHABLE.
 const wayState = unix.NUD_REACHABLE | unix.NUD_NOARP
 
-// way is sticky: no container takes over the traffic of another node's by
+// addFDB adds a sticky entry: no container takes over the traffic of another node's by
 // sending with its address.
-func way(tunnel int, to mac, node netip.Addr) *nl.NetlinkRequest {
+func addFDB(tunnel int, to mac, node netip.Addr) *nl.NetlinkRequest {
 	req := nl.NewNetlinkRequest(unix.RTM_NEWNEIGH, unix.NLM_F_CREATE|unix.NLM_F_REPLACE)
 	req.AddData(&ndMsg{family: unix.AF_BRIDGE, index: tunnel, state: wayState, flags: unix.NTF_SELF | unix.NTF_MASTER | sticky})
 	req.AddData(nl.NewRtAttr(unix.NDA_LLADDR, to[:]))
@@ -45,8 +45,8 @@ func way(tunnel int, to mac, node netip.Addr) *nl.NetlinkRequest {
 	return req
 }
 
-// noWay removes one of the two entries, or both, as flags say.
-func noWay(tunnel int, to mac, flags byte) *nl.NetlinkRequest {
+// delFDB removes one of the two entries, or both, as flags say.
+func delFDB(tunnel int, to mac, flags byte) *nl.NetlinkRequest {
 	req := nl.NewNetlinkRequest(unix.RTM_DELNEIGH, 0)
 	req.AddData(&ndMsg{family: unix.AF_BRIDGE, index: tunnel, flags: flags})
 	req.AddData(nl.NewRtAttr(unix.NDA_LLADDR, to[:]))
@@ -120,9 +120,9 @@ func (s *sock) neighboursOf(bridge int) (map[netip.Addr]mac, error) {
 	return out, nil
 }
 
-// waysOf lists what leads into a tunnel and on: by hardware address the flags
+// fdbOf lists what leads into a tunnel and on: by hardware address the flags
 // of the entries there are, and the node.
-func (s *sock) waysOf(tunnel int) (map[mac]found, error) {
+func (s *sock) fdbOf(tunnel int) (map[mac]found, error) {
 	list, err := s.dump("entries of the tunnel", unix.RTM_GETNEIGH, &ndMsg{family: unix.AF_BRIDGE, index: tunnel})
 	if err != nil {
 		return nil, err
@@ -148,13 +148,13 @@ func (s *sock) waysOf(tunnel int) (map[mac]found, error) {
 	return out, nil
 }
 
-// found is what there is of a way.
+// found is what the FDB has for one hardware address.
 type found struct {
 	flags byte // NTF_MASTER: in the bridge; NTF_SELF: in the tunnel; NTF_STICKY
 	node  netip.Addr
 }
 
-const wholeWay = unix.NTF_MASTER | unix.NTF_SELF | sticky
+const bothFDBs = unix.NTF_MASTER | unix.NTF_SELF | sticky
 
 // leads tells whether nothing is to be done.
-func (f found) leads(node netip.Addr) bool { return f.flags&wholeWay == wholeWay && f.node == node }
+func (f found) leads(node netip.Addr) bool { return f.flags&bothFDBs == bothFDBs && f.node == node }

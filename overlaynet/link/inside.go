@@ -51,49 +51,49 @@ func routeVia(index int, r via) *nl.NetlinkRequest {
 	return req
 }
 
-func (sp *space) addVirtuals(p desired.Plug, index int) (steps []step) {
+func (ns *namespace) addVirtuals(p desired.Plug, index int) (steps []step) {
 	for _, r := range virtuals(p) {
 		steps = append(steps, step{"add route " + r.to.String(), routeVia(index, r), []unix.Errno{unix.EEXIST}})
 	}
 	return steps
 }
 
-// furnished notes that a plug has the routes that it should have now.
-func (l *Links) furnished(p desired.Plug) {
+// markUpdated notes that a plug has the routes that it should have now.
+func (l *Links) markUpdated(p desired.Plug) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.routes[p.Host] = fmt.Sprint(virtuals(p))
 }
 
-// lags tells whether the inside of a plug has to be looked at: its network has
+// outdated tells whether the inside of a plug has to be looked at: its network has
 // got other virtual addresses or another MTU, or it is from before our start.
 // The host's end changes its MTU last, so it tells for both.
-func (l *Links) lags(p desired.Plug, host state) bool {
+func (l *Links) outdated(p desired.Plug, host state) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return p.Segment.MTU > 0 && host.mtu != p.Segment.MTU || l.routes[p.Host] != fmt.Sprint(virtuals(p))
 }
 
-// furnish gives plugs of a living sandbox the routes and the MTU of their
+// updateInside gives plugs of a living sandbox the routes and the MTU of their
 // networks. An interface that the container has removed or renamed is its own business.
-func (l *Links) furnish(path string, plugs []desired.Plug) error {
+func (l *Links) updateInside(path string, plugs []desired.Plug) error {
 	if len(plugs) == 0 {
 		return nil
 	}
-	sp, err := enter(path)
+	ns, err := enter(path)
 	if err != nil {
 		return err
 	}
-	defer sp.close()
+	defer ns.close()
 	for _, p := range plugs {
 		var steps []step
-		if index := sp.sock.index(p.Interface); index != 0 {
+		if index := ns.sock.index(p.Interface); index != 0 {
 			if p.Segment.MTU > 0 {
 				steps = append(steps, step{"set mtu of " + p.Interface, setMTU(index, p.Segment.MTU), nil})
 			}
-			steps = append(steps, sp.addVirtuals(p, index)...)
+			steps = append(steps, ns.addVirtuals(p, index)...)
 		}
-		if err := sp.sock.do(steps...); err != nil {
+		if err := ns.sock.do(steps...); err != nil {
 			return fmt.Errorf("network %s: in %s: %w", p.Segment.Name, filepath.Base(path), err)
 		}
 		if st := l.host.link(p.Host); p.Segment.MTU > 0 && st.index != 0 && st.mtu != p.Segment.MTU {
@@ -101,7 +101,7 @@ func (l *Links) furnish(path string, plugs []desired.Plug) error {
 				return err
 			}
 		}
-		l.furnished(p)
+		l.markUpdated(p)
 	}
 	return nil
 }

@@ -103,13 +103,13 @@ func (l *Links) note(name string, there bool) {
 func (l *Links) SetSandbox(ctx context.Context, id string, plugs []desired.Plug) (path string, err error) {
 	path = filepath.Join(l.dir, id)
 	if late, ok := l.intact(path, plugs); ok {
-		return path, l.furnish(path, late)
+		return path, l.updateInside(path, late)
 	}
-	sp, fresh, err := l.space(path)
+	ns, fresh, err := l.openNamespace(path)
 	if err != nil {
 		return "", fmt.Errorf("namespace: %w", err)
 	}
-	defer sp.close()
+	defer ns.close()
 	defer func() {
 		if err != nil && fresh {
 			_ = l.RemoveSandbox(context.WithoutCancel(ctx), id, plugs)
@@ -119,11 +119,11 @@ func (l *Links) SetSandbox(ctx context.Context, id string, plugs []desired.Plug)
 		if err = ctx.Err(); err != nil {
 			return "", err
 		}
-		if !fresh && sp.sock.index(p.Interface) != 0 && l.host.index(p.Host) != 0 {
+		if !fresh && ns.sock.index(p.Interface) != 0 && l.host.index(p.Host) != 0 {
 			l.note(p.Host, true)
 			continue // untouched: traffic may be flowing
 		}
-		if err = l.plug(sp, p); err != nil {
+		if err = l.plug(ns, p); err != nil {
 			return "", fmt.Errorf("network %s: %w", p.Segment.Name, err)
 		}
 	}
@@ -134,7 +134,7 @@ func (l *Links) SetSandbox(ctx context.Context, id string, plugs []desired.Plug)
 	if !ok {
 		return "", fmt.Errorf("%s: something else takes away what was made", id)
 	}
-	return path, l.furnish(path, late)
+	return path, l.updateInside(path, late)
 }
 
 // intact tells whether everything is there, and puts ports back into their
@@ -156,7 +156,7 @@ func (l *Links) intact(path string, plugs []desired.Plug) (late []desired.Plug, 
 			steps = append(steps, step{"join " + p.Host, joinBridge(host.index, master), nil}, step{"bring up " + p.Host, setPort(p.Host, port), nil},
 				step{"settle " + p.Host, settle(p.Host), nil}, step{"settle bridge", settle(p.Segment.Bridge), nil})
 		}
-		if l.lags(p, host) {
+		if l.outdated(p, host) {
 			late = append(late, p)
 		}
 	}
@@ -164,12 +164,12 @@ func (l *Links) intact(path string, plugs []desired.Plug) (late []desired.Plug, 
 }
 
 // plug makes one veth pair in its final place.
-func (l *Links) plug(sp *space, p desired.Plug) error {
+func (l *Links) plug(ns *namespace, p desired.Plug) error {
 	master := l.host.index(p.Segment.Bridge)
 	if master == 0 {
 		return fmt.Errorf("bridge %s does not exist", p.Segment.Bridge)
 	}
-	create, err := newVeth(p, master, sp.fd)
+	create, err := newVeth(p, master, ns.fd)
 	if err != nil {
 		return err
 	}
@@ -187,12 +187,12 @@ func (l *Links) plug(sp *space, p desired.Plug) error {
 		l.note(p.Host, false)
 		return err
 	}
-	if err := sp.configure(p); err != nil {
+	if err := ns.configure(p); err != nil {
 		l.note(p.Host, false)
 		_ = l.host.do(step{"", delLink(p.Host), nil}) // or the next call would take it for a whole one
 		return err
 	}
-	l.furnished(p)
+	l.markUpdated(p)
 	return l.host.do(step{"settle " + p.Host, settle(p.Host), nil}, step{"settle bridge", settle(p.Segment.Bridge), nil})
 }
 
@@ -217,23 +217,23 @@ func (l *Links) Unplug(_ context.Context, _ string, p desired.Plug) error {
 // Reroute sets the default routes of a living sandbox, and adds those to
 // virtual addresses that it lacks.
 func (l *Links) Reroute(_ context.Context, id string, plugs []desired.Plug) error {
-	sp, err := enter(filepath.Join(l.dir, id))
+	ns, err := enter(filepath.Join(l.dir, id))
 	if err != nil {
 		return err
 	}
-	defer sp.close()
+	defer ns.close()
 	gone := []unix.Errno{unix.ESRCH, unix.ENOENT}
 	for _, fam := range []int{unix.AF_INET, unix.AF_INET6} {
-		for sp.sock.do(step{"remove default route", defaultRoute(0, none, fam, true), nil}) == nil {
+		for ns.sock.do(step{"remove default route", defaultRoute(0, none, fam, true), nil}) == nil {
 		}
 	}
 	for _, p := range plugs {
-		index := sp.sock.index(p.Interface)
-		steps := sp.routes(p, index, gone)
+		index := ns.sock.index(p.Interface)
+		steps := ns.routes(p, index, gone)
 		if index != 0 {
-			steps = append(steps, sp.addVirtuals(p, index)...)
+			steps = append(steps, ns.addVirtuals(p, index)...)
 		}
-		if err := sp.sock.do(steps...); err != nil {
+		if err := ns.sock.do(steps...); err != nil {
 			return err
 		}
 	}

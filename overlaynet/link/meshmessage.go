@@ -23,9 +23,9 @@ func upPlain(index int) *nl.NetlinkRequest {
 	return req
 }
 
-// meshWay leads what is for a hardware address to a node. The device is no
+// addMeshFDB leads what is for a hardware address to a node. The device is no
 // port of a bridge.
-func meshWay(index int, to mac, node netip.Addr) *nl.NetlinkRequest {
+func addMeshFDB(index int, to mac, node netip.Addr) *nl.NetlinkRequest {
 	req := nl.NewNetlinkRequest(unix.RTM_NEWNEIGH, unix.NLM_F_CREATE|unix.NLM_F_REPLACE)
 	req.AddData(&ndMsg{family: unix.AF_BRIDGE, index: index, state: unix.NUD_PERMANENT | unix.NUD_NOARP, flags: unix.NTF_SELF})
 	req.AddData(nl.NewRtAttr(unix.NDA_LLADDR, to[:]))

@@ -25,12 +25,12 @@ func (l *Links) meshHave(index int) (s meshState, err error) {
 	if s.hosts, err = l.host.neighboursOf(index); err != nil {
 		return s, err
 	}
-	ways, err := l.host.waysOf(index)
+	fdb, err := l.host.fdbOf(index)
 	if err != nil {
 		return s, err
 	}
-	for m, w := range ways {
-		s.ways[m] = w.node
+	for m, w := range fdb {
+		s.fdb[m] = w.node
 	}
 	addrs, err := l.host.addrsOf(index)
 	if err != nil {

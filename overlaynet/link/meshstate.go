@@ -19,7 +19,7 @@ import (
 type meshState struct {
 	addrs  map[netip.Prefix]bool
 	hosts  map[netip.Addr]mac // neighbours
-	ways   map[mac]netip.Addr // to the node that has this address in the underlay
+	fdb    map[mac]netip.Addr // to the node that has this address in the underlay
 	routes map[meshRoute]meshHop
 	rules  map[meshRule]bool
 }
@@ -132,7 +132,7 @@ func (s meshState) addPeer(mark string, n uint16, p desired.MeshPeer) error {
 	case !p.Via.IsValid():
 		return errors.New("its address for traffic between containers is not known")
 	}
-	s.ways[mac(hw)] = p.Via
+	s.fdb[mac(hw)] = p.Via
 	for _, a := range p.Addrs {
 		s.hosts[a] = mac(hw)
 		s.routes[meshRoute{meshTable(mark, n), netip.PrefixFrom(zero(a), 0)}] = meshHop{via: a}
@@ -185,12 +185,12 @@ func (s meshState) entriesTowards(want meshState, index int) (steps []step) {
 			steps = append(steps, step{"add address " + a.String(), address(index, a, false), nil})
 		}
 	}
-	for m, via := range want.ways {
-		if have, ok := s.ways[m]; !ok || have != via {
+	for m, via := range want.fdb {
+		if have, ok := s.fdb[m]; !ok || have != via {
 			if ok {
-				steps = append(steps, step{"remove way to " + net.HardwareAddr(m[:]).String(), noWay(index, m, unix.NTF_SELF), gone})
+				steps = append(steps, step{"remove way to " + net.HardwareAddr(m[:]).String(), delFDB(index, m, unix.NTF_SELF), gone})
 			}
-			steps = append(steps, step{"add way to " + net.HardwareAddr(m[:]).String(), meshWay(index, m, via), nil})
+			steps = append(steps, step{"add way to " + net.HardwareAddr(m[:]).String(), addMeshFDB(index, m, via), nil})
 		}
 	}
 	for a, m := range want.hosts {
@@ -206,9 +206,9 @@ func (s meshState) entriesTowards(want meshState, index int) (steps []step) {
 			steps = append(steps, step{"remove neighbour " + a.String(), noNeighbour(index, a), gone})
 		}
 	}
-	for m := range s.ways {
-		if _, ok := want.ways[m]; !ok {
-			steps = append(steps, step{"remove way to " + net.HardwareAddr(m[:]).String(), noWay(index, m, unix.NTF_SELF), gone})
+	for m := range s.fdb {
+		if _, ok := want.fdb[m]; !ok {
+			steps = append(steps, step{"remove way to " + net.HardwareAddr(m[:]).String(), delFDB(index, m, unix.NTF_SELF), gone})
 		}
 	}
 	for a := range s.addrs {

@@ -26,8 +26,8 @@ func (l *Links) meshMisses(m message) bool {
 // lacks remembers what look has found. Until it is repaired, what else is said
 // to be gone is not looked at, a whole table perhaps; m.mu is held.
 func (m *mesh) lacks(look func() bool) bool {
-	m.harmed = m.harmed || look()
-	return m.harmed
+	m.damaged = m.damaged || look()
+	return m.damaged
 }
 
 func (l *Links) missesRule(b []byte) bool {
@@ -68,7 +68,7 @@ func (l *Links) missesEntry(e entry, gone bool) bool {
 		return false
 	}
 	if e.family == unix.AF_BRIDGE {
-		want, ok := l.mesh.have.ways[e.mac]
+		want, ok := l.mesh.have.fdb[e.mac]
 		return ok && (gone || e.dst != want) && l.mesh.lacks(func() bool {
 			have, ok := l.host.entry(&ndMsg{family: unix.AF_BRIDGE, index: e.index, flags: unix.NTF_SELF}, nl.NewRtAttr(unix.NDA_LLADDR, e.mac[:]))
 			return !ok || have.dst != want

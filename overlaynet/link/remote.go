@@ -23,15 +23,15 @@ type remotes struct {
 	bridge int    // guarded by mu: index
 	tunnel int    // guarded by mu: index
 
-	known bool                    // guarded by mu: SetRemotes has said what is wanted
-	sure  bool                    // guarded by mu: the kernel has what is wanted, as far as we have done it
-	hosts map[netip.Addr]aim[mac] // guarded by mu: wanted neighbours
-	ways  map[mac]aim[netip.Addr] // guarded by mu: wanted ways to other nodes
-	round uint64                  // guarded by mu: of the last SetRemotes
+	known bool                       // guarded by mu: SetRemotes has said what is wanted
+	sure  bool                       // guarded by mu: the kernel has what is wanted, as far as we have done it
+	hosts map[netip.Addr]wanted[mac] // guarded by mu: wanted neighbours
+	fdb   map[mac]wanted[netip.Addr] // guarded by mu: wanted FDB entries
+	round uint64                     // guarded by mu: of the last SetRemotes
 }
 
-// aim is where an entry leads, and the last round that wanted it.
-type aim[T any] struct {
+// wanted is where an entry leads, and the last round that wanted it.
+type wanted[T any] struct {
 	to    T
 	round uint64
 }
@@ -42,7 +42,7 @@ func (l *Links) remotesOf(s desired.Segment) *remotes {
 	defer l.mu.Unlock()
 	r := l.remotes[s.Bridge]
 	if r == nil {
-		r = &remotes{hosts: map[netip.Addr]aim[mac]{}, ways: map[mac]aim[netip.Addr]{}}
+		r = &remotes{hosts: map[netip.Addr]wanted[mac]{}, fdb: map[mac]wanted[netip.Addr]{}}
 		l.remotes[s.Bridge] = r
 	}
 	return r
@@ -50,7 +50,7 @@ func (l *Links) remotesOf(s desired.Segment) *remotes {
 
 // SetRemotes makes these, and no others, the segment's containers on other
 // nodes. SetSegment must have made its tunnel. Only what has changed since the
-// last call is told to the kernel; what else differs there SetSegment repairs.
+// last call is sent to the kernel. SetSegment repairs other differences.
 func (l *Links) SetRemotes(_ context.Context, s desired.Segment, list []desired.Remote) error {
 	r := l.remotesOf(s)
 	r.mu.Lock()
@@ -81,7 +81,7 @@ func (l *Links) SetRemotes(_ context.Context, s desired.Segment, list []desired.
 // was; r.mu is held. Of two with one address the later one counts.
 func (r *remotes) want(list []desired.Remote) (steps []step, err error) {
 	r.round++
-	hosts, ways := 0, 0
+	hosts, fdb := 0, 0
 	for _, x := range list {
 		hw, bad := net.ParseMAC(x.MAC)
 		if bad != nil || len(hw) != len(mac{}) || !x.Via.IsValid() {
@@ -89,26 +89,26 @@ func (r *remotes) want(list []desired.Remote) (steps []step, err error) {
 			continue
 		}
 		to := mac(hw)
-		old, had := r.ways[to]
+		old, had := r.fdb[to]
 		if old.round != r.round {
-			ways++
+			fdb++
 		}
-		r.ways[to] = aim[netip.Addr]{x.Via, r.round}
+		r.fdb[to] = wanted[netip.Addr]{x.Via, r.round}
 		if !had || old.to != x.Via {
-			steps = append(steps, step{"add way to " + x.MAC, way(r.tunnel, to, x.Via), nil})
+			steps = append(steps, step{"add way to " + x.MAC, addFDB(r.tunnel, to, x.Via), nil})
 		}
 		for _, a := range x.Addrs {
 			old, had := r.hosts[a]
 			if old.round != r.round {
 				hosts++
 			}
-			r.hosts[a] = aim[mac]{to, r.round}
+			r.hosts[a] = wanted[mac]{to, r.round}
 			if !had || old.to != to {
 				steps = append(steps, step{"add neighbour " + a.String(), neighbour(r.bridge, a, to), nil})
 			}
 		}
 	}
-	if hosts != len(r.hosts) || ways != len(r.ways) {
+	if hosts != len(r.hosts) || fdb != len(r.fdb) {
 		steps = append(steps, r.drop()...)
 	}
 	return steps, err
@@ -124,9 +124,9 @@ func (r *remotes) drop() (steps []step) {
 			steps = append(steps, step{"remove neighbour " + a.String(), noNeighbour(r.bridge, a), entryGone})
 		}
 	}
-	for m, x := range r.ways {
+	for m, x := range r.fdb {
 		if x.round != r.round {
-			delete(r.ways, m)
+			delete(r.fdb, m)
 			steps = append(steps, r.block(m, unix.NTF_MASTER)...)
 			steps = append(steps, r.block(m, unix.NTF_SELF)...)
 		}
@@ -135,7 +135,7 @@ func (r *remotes) drop() (steps []step) {
 }
 
 func (r *remotes) block(m mac, flags byte) []step {
-	return []step{{"remove way to " + net.HardwareAddr(m[:]).String(), noWay(r.tunnel, m, flags), entryGone}}
+	return []step{{"remove way to " + net.HardwareAddr(m[:]).String(), delFDB(r.tunnel, m, flags), entryGone}}
 }
 
 // repairRemotes reads what the kernel has and makes it what is wanted; r.mu is held.
@@ -144,7 +144,7 @@ func (l *Links) repairRemotes(r *remotes) error {
 	if err != nil {
 		return err
 	}
-	ways, err := l.host.waysOf(r.tunnel)
+	fdb, err := l.host.fdbOf(r.tunnel)
 	if err != nil {
 		return err
 	}
@@ -154,12 +154,12 @@ func (l *Links) repairRemotes(r *remotes) error {
 			steps = append(steps, step{"add neighbour " + a.String(), neighbour(r.bridge, a, x.to), nil})
 		}
 	}
-	for m, x := range r.ways {
-		if have := ways[m]; !have.leads(x.to) {
+	for m, x := range r.fdb {
+		if have := fdb[m]; !have.leads(x.to) {
 			if have.flags&unix.NTF_SELF != 0 && have.node != x.to { // several nodes, perhaps: replacing would add one more
 				steps = append(steps, r.block(m, unix.NTF_SELF)...)
 			}
-			steps = append(steps, step{"add way to " + net.HardwareAddr(m[:]).String(), way(r.tunnel, m, x.to), nil})
+			steps = append(steps, step{"add way to " + net.HardwareAddr(m[:]).String(), addFDB(r.tunnel, m, x.to), nil})
 		}
 	}
 	for a := range hosts {
@@ -167,8 +167,8 @@ func (l *Links) repairRemotes(r *remotes) error {
 			steps = append(steps, step{"remove neighbour " + a.String(), noNeighbour(r.bridge, a), entryGone})
 		}
 	}
-	for m, have := range ways {
-		if _, ok := r.ways[m]; !ok {
+	for m, have := range fdb {
+		if _, ok := r.fdb[m]; !ok {
 			for _, f := range []byte{unix.NTF_MASTER, unix.NTF_SELF} {
 				if have.flags&f != 0 {
 					steps = append(steps, r.block(m, f)...)

@@ -24,7 +24,7 @@ func (l *Links) Reset(ctx context.Context, sandboxes []string, addrs []netip.Add
 	if len(addrs) == 0 {
 		return nil
 	}
-	d := doomed{peers: map[netip.Addr]bool{}, pairs: map[pair]bool{}}
+	d := resetFilter{peers: map[netip.Addr]bool{}, pairs: map[pair]bool{}}
 	families := map[int]bool{}
 	for _, a := range addrs {
 		d.peers[a] = true
@@ -50,14 +50,14 @@ func (l *Links) Reset(ctx context.Context, sandboxes []string, addrs []netip.Add
 // pair is a connection as the one who asked for it sees it.
 type pair struct{ from, to netip.AddrPort }
 
-// doomed selects connections.
-type doomed struct {
+// resetFilter selects connections.
+type resetFilter struct {
 	peers map[netip.Addr]bool
 	pairs map[pair]bool // to other addresses, translated to one of peers
 }
 
 // translated finds the connections whose answers come from the peers.
-func (d doomed) translated(families map[int]bool) error {
+func (d resetFilter) translated(families map[int]bool) error {
 	for fam := range families {
 		flows, err := whole(func() ([]*netlink.ConntrackFlow, error) {
 			return netlink.ConntrackTableList(netlink.ConntrackTable, netlink.InetFamily(fam))
@@ -83,7 +83,7 @@ func addrOf(ip net.IP) netip.Addr {
 }
 
 // end ends what is selected in the namespace at path; "" is the node's own.
-func (d doomed) end(path string) error {
+func (d resetFilter) end(path string) error {
 	s, err := diagnose(path)
 	if err != nil {
 		return err

@@ -37,7 +37,7 @@ func (s *sock) linkAt(index int) state {
 	return parseLink(s.get(unix.RTM_GETLINK, unix.RTM_NEWLINK, m))
 }
 
-// entry reads one neighbour or way.
+// entry reads one neighbour or FDB entry.
 func (s *sock) entry(data ...nl.NetlinkRequestData) (entry, bool) {
 	return parseEntry(s.get(unix.RTM_GETNEIGH, unix.RTM_NEWNEIGH, data...))
 }

@@ -201,7 +201,7 @@ func (l *Links) misses(r *remotes, e entry, gone bool) bool {
 		have, ok := l.host.entry(&ndMsg{family: e.family, index: r.bridge}, nl.NewRtAttr(unix.NDA_DST, e.dst.AsSlice()))
 		return !ok || !have.isNeighbour(want.to)
 	}
-	want, ok := r.ways[e.mac]
+	want, ok := r.fdb[e.mac]
 	if !ok || !gone && (e.flags&unix.NTF_MASTER != 0 || e.dst == want.to) {
 		return false
 	}

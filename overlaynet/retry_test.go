@@ -23,8 +23,8 @@ func TestWhatIsLeftOfANetworkGoesLater(t *testing.T) {
 		}
 		k.failing(call, nil)
 		must(t, m.Round(t.Context()))
-		if len(k.segments)+len(k.picture.ruled) != 0 {
-			t.Errorf("%s: left: %v, %v", call, k.segments, k.picture.ruled)
+		if len(k.segments)+len(k.applied.ruled) != 0 {
+			t.Errorf("%s: left: %v, %v", call, k.segments, k.applied.ruled)
 		}
 	}
 }
@@ -55,7 +55,7 @@ func TestAStartThatFailedIsMadeGood(t *testing.T) {
 		before := k.manager(t, src)
 		c, err := before.Connect(t.Context(), task("c1", "10.70.1.21"))
 		must(t, err)
-		k.picture.rules = newPicture().rules
+		k.applied.rules = newApplied().rules
 		m := k.manager(t, src)
 		k.failing(call, errors.New("no"))
 		if err := m.Restore(t.Context(), []overlaynet.Restored{{Sandbox: task("c1", "10.70.1.21"), Connected: *c, Ready: true}}); err == nil {
@@ -65,7 +65,7 @@ func TestAStartThatFailedIsMadeGood(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- m.Run(ctx) }()
-		k.until(t, "the rules know the network after "+call, func() bool { _, ok := k.picture.ruled["id-front"]; return ok })
+		k.until(t, "the rules know the network after "+call, func() bool { _, ok := k.applied.ruled["id-front"]; return ok })
 		cancel()
 		<-ended
 	}
@@ -93,7 +93,7 @@ func TestARefusedNetworkIsNotRetriedWithOthers(t *testing.T) {
 	}
 	k.failing("Apply", nil)
 	m.SetReady("c1", false)
-	if _, ok := k.picture.ruled["id-bad"]; ok {
+	if _, ok := k.applied.ruled["id-bad"]; ok {
 		t.Error("the refused network was part of a later transaction")
 	}
 }

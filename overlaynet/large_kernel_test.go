@@ -17,21 +17,21 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// throng is what the cluster's state says, and the containers of this node, n1.
-type throng struct {
+// largeCluster is what the cluster's state says, and the containers of this node, n1.
+type largeCluster struct {
 	t     *testing.T
 	n     *node
 	src   *source
 	rnd   *rand.Rand
-	nets  map[string]*area
+	nets  map[string]*largeNetwork
 	down  map[string]bool
 	here  map[string]*overlaynet.Restored // by task ID
 	fresh int                             // tasks made so far
 	calm  bool                            // nodes stay as they are: a change of those has all networks looked at, which hides what was missed
 }
 
-// area is one network of it.
-type area struct {
+// largeNetwork is one network of it.
+type largeNetwork struct {
 	def      stack.Network
 	index    int
 	tasks    map[string]stack.Endpoint // by ID
@@ -41,27 +41,27 @@ type area struct {
 	unseen   bool // the node has not heard of it: no task of it comes there before
 }
 
-const crowdNets, crowdServices, crowdTasks, crowdNodes, crowdHere, crowdPublished = 200, 5, 5, 10, 60, 20
+const largeNets, largeServices, largeTasks, largeNodes, largeLocal, largePublished = 200, 5, 5, 10, 60, 20
 
-func (a *area) addr(host int) string {
+func (a *largeNetwork) addr(host int) string {
 	return fmt.Sprintf("10.%d.%d.%d", 80+a.index/100, a.index%100, host)
 }
 
-func (a *area) service(j int) string { return fmt.Sprintf("s%d/web%d-%d", a.index, a.index, j) }
+func (a *largeNetwork) service(j int) string { return fmt.Sprintf("s%d/web%d-%d", a.index, a.index, j) }
 
 // make fills an empty network; every fifth service has no virtual address.
-func (w *throng) make(i, generation int) *area {
-	a := &area{index: i, tasks: map[string]stack.Endpoint{}, services: map[string]stack.ServiceAddress{}, next: 60, dirty: true, unseen: true}
+func (w *largeCluster) make(i, generation int) *largeNetwork {
+	a := &largeNetwork{index: i, tasks: map[string]stack.Endpoint{}, services: map[string]stack.ServiceAddress{}, next: 60, dirty: true, unseen: true}
 	virtual := fmt.Sprintf("10.%d.%d.", 90+i/100, i%100)
-	a.def = stack.Network{Name: fmt.Sprint("net", i), ID: fmt.Sprintf("id-%d-%d", i, generation), VNI: 1000 + i + generation*crowdNets, Subnets: []stack.Subnet{{CIDR: a.addr(0) + "/24"}}, Virtual: []string{virtual + "0/24"}}
-	for j := range crowdServices {
+	a.def = stack.Network{Name: fmt.Sprint("net", i), ID: fmt.Sprintf("id-%d-%d", i, generation), VNI: 1000 + i + generation*largeNets, Subnets: []stack.Subnet{{CIDR: a.addr(0) + "/24"}}, Virtual: []string{virtual + "0/24"}}
+	for j := range largeServices {
 		s := stack.ServiceAddress{Service: a.service(j), Names: []string{bareName(a.service(j))}, Sticky: j == 3}
 		if j != 4 {
 			s.IPv4 = virtual + fmt.Sprint(1+j)
 		}
 		a.services[s.Service] = s
-		for k := range crowdTasks {
-			w.come(a, a.service(j), w.elsewhere(), a.addr(10+j*crowdTasks+k))
+		for k := range largeTasks {
+			w.come(a, a.service(j), w.elsewhere(), a.addr(10+j*largeTasks+k))
 		}
 	}
 	w.nets[a.def.Name] = a
@@ -70,18 +70,18 @@ func (w *throng) make(i, generation int) *area {
 
 func bareName(service string) string { return service[strings.IndexByte(service, '/')+1:] }
 
-func (w *throng) elsewhere() string { return fmt.Sprint("n", 2+w.rnd.IntN(crowdNodes-1)) }
+func (w *largeCluster) elsewhere() string { return fmt.Sprint("n", 2+w.rnd.IntN(largeNodes-1)) }
 
-func (w *throng) come(a *area, service, node, addr string) string {
+func (w *largeCluster) come(a *largeNetwork, service, node, addr string) string {
 	w.fresh++
-	e := far(fmt.Sprint("t", w.rnd.IntN(10), "-", w.fresh), node, a.def.Name, service, addr) // in no order
+	e := remoteTask(fmt.Sprint("t", w.rnd.IntN(10), "-", w.fresh), node, a.def.Name, service, addr) // in no order
 	e.Aliases = []string{bareName(service)}
 	a.tasks[e.ID], a.dirty = e, true
 	return e.ID
 }
 
 // publish lets the node see all that has changed, at once.
-func (w *throng) publish() {
+func (w *largeCluster) publish() {
 	w.src.mu.Lock()
 	for name, a := range w.nets {
 		w.src.nets[name] = a.def
@@ -103,7 +103,7 @@ func (w *throng) publish() {
 	}
 	w.src.edit("", func(d *stack.Directory) {
 		d.Endpoints, d.Published = nil, nil
-		for i := range crowdPublished {
+		for i := range largePublished {
 			a := w.nets[fmt.Sprint("net", i)]
 			if a == nil || a.services[a.service(0)].Service == "" {
 				continue
@@ -116,23 +116,23 @@ func (w *throng) publish() {
 			}
 		}
 	})
-	for i := 2; i <= crowdNodes; i++ {
+	for i := 2; i <= largeNodes; i++ {
 		w.src.peer(fmt.Sprint("n", i), func(p *overlaynet.Peer) { p.Down = w.down[fmt.Sprint("n", p.Number)] })
 	}
 	w.src.change()
 }
 
 // start runs a task here: in its own network and in others of the same rest modulo 60.
-func (w *throng) start(a *area, id string) {
+func (w *largeCluster) start(a *largeNetwork, id string) {
 	e := a.tasks[id]
 	e.Node = "n1"
 	a.tasks[id], a.dirty = e, true
 	r := &overlaynet.Restored{Sandbox: overlaynet.Sandbox{ID: "c" + id, Name: id, DNSNames: []string{id}, PortGroup: e.Service,
 		Attachments: []stack.Attachment{{Network: a.def.Name, Given4: e.IPv4, Aliases: e.Aliases}}}}
-	if a.index < crowdPublished && e.Service == a.service(0) {
+	if a.index < largePublished && e.Service == a.service(0) {
 		r.Sandbox.Ports = []stack.Port{{HostPort: uint16(20000 + a.index), ContainerPort: 80}}
 	}
-	for i := a.index % crowdHere; i < crowdNets; i += crowdHere {
+	for i := a.index % largeLocal; i < largeNets; i += largeLocal {
 		b := w.nets[fmt.Sprint("net", i)]
 		if b == nil || b == a || b.unseen {
 			continue
@@ -148,7 +148,7 @@ func (w *throng) start(a *area, id string) {
 }
 
 // free is an address that nobody has, or "".
-func (a *area) free() string {
+func (a *largeNetwork) free() string {
 	for range 190 {
 		a.next = 60 + (a.next-59)%190
 		addr := a.addr(a.next)
@@ -159,13 +159,13 @@ func (a *area) free() string {
 	return ""
 }
 
-func (w *throng) ready(id string, ready bool) {
+func (w *largeCluster) ready(id string, ready bool) {
 	w.here[id].Ready = ready
 	w.n.SetReady("c"+id, ready)
 }
 
 // end ends a sandbox; its task is gone, or goes on elsewhere with its addresses.
-func (w *throng) end(id, node string) {
+func (w *largeCluster) end(id, node string) {
 	must(w.t, w.n.Disconnect(w.t.Context(), "c"+id))
 	delete(w.here, id)
 	for _, a := range w.nets {
@@ -181,7 +181,7 @@ func (w *throng) end(id, node string) {
 }
 
 // remove takes a network away from containers and state, and may make it anew.
-func (w *throng) remove(a *area, again bool) {
+func (w *largeCluster) remove(a *largeNetwork, again bool) {
 	for id, r := range w.here {
 		switch at := slices.IndexFunc(r.Attachments, func(x stack.Attachment) bool { return x.Network == a.def.Name }); {
 		case at >= 0 && len(r.Attachments) == 1:
@@ -194,23 +194,23 @@ func (w *throng) remove(a *area, again bool) {
 	}
 	delete(w.nets, a.def.Name)
 	if again {
-		w.make(a.index, a.def.VNI/crowdNets-4)
+		w.make(a.index, a.def.VNI/largeNets-4)
 	}
 }
 
-// TestCrowd is a node of ten in 200 networks with 1,000 services and 5,000
+// TestLargeCluster is a node of ten in 200 networks with 1,000 services and 5,000
 // containers. After 500 changes kernel and names are what the state says, with
 // nothing twice and nothing left over; and nothing is left of all that in the end.
-func TestCrowd(t *testing.T) {
+func TestLargeCluster(t *testing.T) {
 	if !inHost(t) {
 		return
 	}
 	run(t, "sh", "-c", "ip link add up1 type dummy 2>/dev/null || ip link add up1 type bridge; ip link set up1 addrgenmode none; ip addr add 192.0.2.1/24 dev up1 && ip link set up1 up")
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
-	w := &throng{t: t, src: newSource(), rnd: rand.New(rand.NewPCG(seed, 1)), nets: map[string]*area{}, down: map[string]bool{}, here: map[string]*overlaynet.Restored{}}
-	w.src.cluster(crowdNodes)
-	for i := range crowdNets {
+	w := &largeCluster{t: t, src: newSource(), rnd: rand.New(rand.NewPCG(seed, 1)), nets: map[string]*largeNetwork{}, down: map[string]bool{}, here: map[string]*overlaynet.Restored{}}
+	w.src.cluster(largeNodes)
+	for i := range largeNets {
 		w.make(i, 0)
 	}
 	w.publish()
@@ -220,7 +220,7 @@ func TestCrowd(t *testing.T) {
 	before := traceOfRoutes(t, dir)
 	w.n = newNode(t, dir, w.src)
 	must(t, w.n.Restore(t.Context(), nil))
-	for i := range crowdHere {
+	for i := range largeLocal {
 		a := w.nets[fmt.Sprint("net", i)]
 		ids := slices.Sorted(maps.Keys(a.tasks))
 		w.start(a, ids[w.rnd.IntN(len(ids))])

@@ -15,11 +15,11 @@ import (
 )
 
 // What other nodes send arrives at the host itself, and a closed input chain of
-// its firewall (ufw, firewalld) stops it. Who may send to the host is its
-// owner's to say, so nothing is done but to tell.
+// its firewall (ufw, firewalld) stops it. The host's owner decides who may send
+// to it, so this package only warns.
 
-// doorWarnings says where packets of other nodes may be stopped.
-func doorWarnings(c *nftables.Conn, chains []*nftables.Chain, in desired.Inbound) (out []string, err error) {
+// inputWarnings says where packets of other nodes may be stopped.
+func inputWarnings(c *nftables.Conn, chains []*nftables.Chain, in desired.Inbound) (out []string, err error) {
 	peers := peersOf(in)
 	if in.Port == 0 || len(peers) == 0 {
 		return nil, nil
@@ -35,7 +35,7 @@ func doorWarnings(c *nftables.Conn, chains []*nftables.Chain, in desired.Inbound
 		from := ofFamily(peers, ch.Table.Family)
 		if !known && len(from) > 0 {
 			out = append(out, fmt.Sprintf("chain %s of table %s stops what it does not know, and no rule there names UDP port %d: containers of other nodes may not be reached. To let the nodes through: %s",
-				ch.Name, ch.Table.Name, in.Port, doorCommand(chains, ch, in.Port, from)))
+				ch.Name, ch.Table.Name, in.Port, allowCommand(chains, ch, in.Port, from)))
 		}
 	}
 	return out, nil
@@ -103,8 +103,8 @@ func namesPort(port uint16) func(expr.Any) bool {
 	}
 }
 
-// doorCommand is what to type, in the words of the firewall that the chain is of.
-func doorCommand(chains []*nftables.Chain, ch *nftables.Chain, port uint16, peers []netip.Addr) string {
+// allowCommand is what to type, in the words of the firewall that the chain is of.
+func allowCommand(chains []*nftables.Chain, ch *nftables.Chain, port uint16, peers []netip.Addr) string {
 	const most = 8
 	var each []string
 	add := func(format string, args ...any) { each = append(each, fmt.Sprintf(format, args...)) }

@@ -11,19 +11,19 @@ import (
 
 // compare wants what the kernel has to be what the state says, thing by thing,
 // as soon as the node has seen it.
-func (w *throng) compare(what string) {
+func (w *largeCluster) compare(what string) {
 	w.t.Helper()
 	must(w.t, w.n.Round(w.t.Context()))
 	have, want := w.have(), w.want()
 	w.t.Logf("%s: %d things, %d containers here", what, len(want), len(w.here))
-	for i, j, told := 0, 0, 0; (i < len(have) || j < len(want)) && told < 40; {
+	for i, j, reported := 0, 0, 0; (i < len(have) || j < len(want)) && reported < 40; {
 		switch {
 		case j == len(want) || i < len(have) && have[i] < want[j]:
 			w.t.Errorf("%s: not wanted, or twice: %s", what, have[i])
-			i, told = i+1, told+1
+			i, reported = i+1, reported+1
 		case i == len(have) || have[i] > want[j]:
 			w.t.Errorf("%s: missing: %s", what, want[j])
-			j, told = j+1, told+1
+			j, reported = j+1, reported+1
 		default:
 			i, j = i+1, j+1
 		}
@@ -48,13 +48,13 @@ type jsonEntry struct {
 	Flags                                          []string
 }
 
-func readJSON[T any](w *throng, args ...string) (out []T) {
+func readJSON[T any](w *largeCluster, args ...string) (out []T) {
 	must(w.t, json.Unmarshal([]byte(run(w.t, args[0], args[1:]...)), &out))
 	return out
 }
 
 // have is what the kernel has, a line for each thing.
-func (w *throng) have() (out []string) {
+func (w *largeCluster) have() (out []string) {
 	say := func(format string, a ...any) { out = append(out, fmt.Sprintf(format, a...)) }
 	mark, used := overlaynet.Mark(w.n.dir), w.used()
 	of := map[string]string{mark + "mesh": "mesh"} // by link: the network's name
@@ -113,7 +113,7 @@ type jsonRules struct {
 	}
 }
 
-func (w *throng) haveRules(of map[string]string, say func(string, ...any)) {
+func (w *largeCluster) haveRules(of map[string]string, say func(string, ...any)) {
 	var all jsonRules
 	must(w.t, json.Unmarshal([]byte(run(w.t, "nft", "-j", "list", "table", "inet", "dhow_"+overlaynet.Mark(w.n.dir)[2:])), &all))
 	pools := map[string][]string{}
@@ -137,14 +137,14 @@ func (w *throng) haveRules(of map[string]string, say func(string, ...any)) {
 			for _, raw := range x.Set.Elem {
 				var e struct{ Concat []any }
 				must(w.t, json.Unmarshal(raw, &e))
-				say("%s %v", map[string]string{"self4": "self", "mesh_in4": "inlet"}[x.Set.Name], e.Concat[0])
+				say("%s %v", map[string]string{"self4": "self", "mesh_in4": "mesh target"}[x.Set.Name], e.Concat[0])
 			}
 		}
 	}
 }
 
 // haveLead is an element of a map that leads to a pool.
-func (w *throng) haveLead(name string, raw json.RawMessage, pools map[string][]string, of map[string]string, say func(string, ...any)) {
+func (w *largeCluster) haveLead(name string, raw json.RawMessage, pools map[string][]string, of map[string]string, say func(string, ...any)) {
 	var pair [2]json.RawMessage
 	if name != "vip4" && name != "any4" {
 		return
@@ -163,7 +163,7 @@ func (w *throng) haveLead(name string, raw json.RawMessage, pools map[string][]s
 }
 
 // backends of a translation, sorted: one address, or a map from numbers.
-func backends(w *throng, raw json.RawMessage, port int) (out []string) {
+func backends(w *largeCluster, raw json.RawMessage, port int) (out []string) {
 	var one string
 	if json.Unmarshal(raw, &one) == nil {
 		if port != 0 {

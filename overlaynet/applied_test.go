@@ -11,8 +11,8 @@ import (
 	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
-// picture is everything that the kernel and the resolver were made to have.
-type picture struct {
+// applied is everything that the kernel and the resolver were made to have.
+type applied struct {
 	segments map[string]desired.Segment
 	remotes  map[string][]desired.Remote
 	mesh     *desired.Mesh
@@ -23,22 +23,22 @@ type picture struct {
 }
 
 type rules struct {
-	ruled    map[string]desired.Segment
-	fronts   map[desired.Frontend][]desired.Backend
-	sticky   map[desired.Frontend]bool
-	virtuals map[datapath.Virtual]desired.Pool
-	locals   map[netip.Addr]bool
-	inlets   map[desired.Frontend]bool
-	inbound  desired.Inbound
+	ruled       map[string]desired.Segment
+	published   map[desired.Frontend][]desired.Backend
+	sticky      map[desired.Frontend]bool
+	virtuals    map[datapath.Virtual]desired.Pool
+	hairpins    map[netip.Addr]bool
+	meshTargets map[desired.Frontend]bool
+	inbound     desired.Inbound
 }
 
-func newPicture() picture {
-	return picture{
+func newApplied() applied {
+	return applied{
 		segments: map[string]desired.Segment{}, remotes: map[string][]desired.Remote{}, zones: map[string]desired.Zone{},
 		hosts: map[[2]string]desired.Host{}, services: map[[2]string]desired.ServiceNames{},
 		rules: rules{
-			ruled: map[string]desired.Segment{}, fronts: map[desired.Frontend][]desired.Backend{}, sticky: map[desired.Frontend]bool{},
-			virtuals: map[datapath.Virtual]desired.Pool{}, locals: map[netip.Addr]bool{}, inlets: map[desired.Frontend]bool{},
+			ruled: map[string]desired.Segment{}, published: map[desired.Frontend][]desired.Backend{}, sticky: map[desired.Frontend]bool{},
+			virtuals: map[datapath.Virtual]desired.Pool{}, hairpins: map[netip.Addr]bool{}, meshTargets: map[desired.Frontend]bool{},
 		},
 	}
 }
@@ -51,10 +51,10 @@ func (p *rules) apply(c datapath.Change) {
 		}
 	}
 	for f, to := range c.Frontends {
-		delete(p.fronts, f)
+		delete(p.published, f)
 		delete(p.sticky, f)
 		if len(to) > 0 {
-			p.fronts[f] = to
+			p.published[f] = to
 		}
 		if c.Sticky[f] {
 			p.sticky[f] = true
@@ -67,15 +67,15 @@ func (p *rules) apply(c datapath.Change) {
 		}
 	}
 	for a, there := range c.Hairpins {
-		delete(p.locals, a)
+		delete(p.hairpins, a)
 		if there {
-			p.locals[a] = true
+			p.hairpins[a] = true
 		}
 	}
 	for f, there := range c.MeshTargets {
-		delete(p.inlets, f)
+		delete(p.meshTargets, f)
 		if there {
-			p.inlets[f] = true
+			p.meshTargets[f] = true
 		}
 	}
 	if c.Inbound != nil {
@@ -95,13 +95,13 @@ func (k *kernel) show() string {
 		}
 	}
 	var b strings.Builder
-	for _, id := range slices.Sorted(maps.Keys(k.picture.segments)) {
-		s := k.picture.segments[id]
+	for _, id := range slices.Sorted(maps.Keys(k.applied.segments)) {
+		s := k.applied.segments[id]
 		if used[id] || s.Tunnel != nil {
 			fmt.Fprintf(&b, "segment %s mtu %d keep %v virtual %v tunnel %s\n", s.Name, s.MTU, s.Keep, s.Virtual, deref(s.Tunnel))
 		}
 	}
-	fmt.Fprintf(&b, "mesh %s\n", deref(k.picture.mesh))
+	fmt.Fprintf(&b, "mesh %s\n", deref(k.applied.mesh))
 	lines(&b, "sandbox", k.sandboxes, func(p []desired.Plug) any {
 		var out []string
 		for _, x := range p {
@@ -109,15 +109,15 @@ func (k *kernel) show() string {
 		}
 		return out
 	})
-	lines(&b, "remotes", k.picture.remotes, same)
-	lines(&b, "host", k.picture.hosts, same)
-	lines(&b, "service", k.picture.services, same)
-	lines(&b, "front", k.picture.fronts, same)
-	lines(&b, "sticky", k.picture.sticky, same)
-	lines(&b, "virtual", k.picture.virtuals, same)
-	lines(&b, "local", k.picture.locals, same)
-	lines(&b, "inlet", k.picture.inlets, same)
-	fmt.Fprintf(&b, "inbound %+v\n", k.picture.inbound)
+	lines(&b, "remotes", k.applied.remotes, same)
+	lines(&b, "host", k.applied.hosts, same)
+	lines(&b, "service", k.applied.services, same)
+	lines(&b, "port", k.applied.published, same)
+	lines(&b, "sticky", k.applied.sticky, same)
+	lines(&b, "virtual", k.applied.virtuals, same)
+	lines(&b, "local", k.applied.hairpins, same)
+	lines(&b, "mesh target", k.applied.meshTargets, same)
+	fmt.Fprintf(&b, "inbound %+v\n", k.applied.inbound)
 	return b.String()
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 // pick is one of the keys, always the same with the same seed.
-func pick[V any](w *throng, m map[string]V) (key string, ok bool) {
+func pick[V any](w *largeCluster, m map[string]V) (key string, ok bool) {
 	keys := slices.Sorted(maps.Keys(m))
 	if len(keys) == 0 {
 		return "", false
@@ -21,7 +21,7 @@ func pick[V any](w *throng, m map[string]V) (key string, ok bool) {
 
 // change does one thing to the cluster. What is of other nodes is seen with the
 // next publish; what is of this one happens at once, before the state says so.
-func (w *throng) change() {
+func (w *largeCluster) change() {
 	name, _ := pick(w, w.nets)
 	a := w.nets[name]
 	id, ok := pick(w, a.tasks)
@@ -32,7 +32,7 @@ func (w *throng) change() {
 	switch k := w.rnd.IntN(100); {
 	case k < 15:
 		if addr := a.free(); addr != "" {
-			w.come(a, a.service(w.rnd.IntN(crowdServices)), w.elsewhere(), addr)
+			w.come(a, a.service(w.rnd.IntN(largeServices)), w.elsewhere(), addr)
 		}
 	case k < 30 && other:
 		delete(a.tasks, id)
@@ -69,7 +69,7 @@ func (w *throng) change() {
 }
 
 // bringHere moves a task of another node here; its records in other networks go.
-func (w *throng) bringHere(a *area, id string) {
+func (w *largeCluster) bringHere(a *largeNetwork, id string) {
 	for _, b := range w.nets {
 		if _, ok := b.tasks[id]; ok && b != a {
 			delete(b.tasks, id)
@@ -80,8 +80,8 @@ func (w *throng) bringHere(a *area, id string) {
 }
 
 // changeServices has a service go, come back, or take the address of one that goes.
-func (w *throng) changeServices(a *area) {
-	gone, back := a.service(w.rnd.IntN(crowdServices)), a.service(w.rnd.IntN(crowdServices))
+func (w *largeCluster) changeServices(a *largeNetwork) {
+	gone, back := a.service(w.rnd.IntN(largeServices)), a.service(w.rnd.IntN(largeServices))
 	old, there := a.services[gone]
 	if !there {
 		a.services[gone] = stack.ServiceAddress{Service: gone, Names: []string{bareName(gone)}, IPv4: a.freeVirtual()}
@@ -93,7 +93,7 @@ func (w *throng) changeServices(a *area) {
 	}
 }
 
-func (a *area) freeVirtual() string {
+func (a *largeNetwork) freeVirtual() string {
 	for i := 1; ; i++ {
 		addr := fmt.Sprintf("10.%d.%d.%d", 90+a.index/100, a.index%100, i)
 		if !slices.ContainsFunc(slices.Collect(maps.Values(a.services)), func(s stack.ServiceAddress) bool { return s.IPv4 == addr }) {
@@ -106,7 +106,7 @@ func (a *area) freeVirtual() string {
 // first by name, leads to the other.
 func TestAVirtualAddressChangesHands(t *testing.T) {
 	src, k, m := shop(t)
-	src.put("front", far("t3", "n3", "front", "shop/api", "10.70.1.23"))
+	src.put("front", remoteTask("t3", "n3", "front", "shop/api", "10.70.1.23"))
 	for _, c := range [][2]string{{"shop/api", "10.70.1.23"}, {"shop/web", "10.70.1.21"}} {
 		src.edit("front", func(d *stack.Directory) {
 			d.Services = []stack.ServiceAddress{{Service: c[0], IPv4: "10.71.1.1", Names: []string{bareName(c[0])}}}

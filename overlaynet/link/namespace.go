@@ -17,15 +17,15 @@ import (
 
 var none netip.Addr
 
-// space is an open namespace with a netlink socket inside.
-type space struct {
+// namespace is an open namespace with a netlink socket inside.
+type namespace struct {
 	fd   int
 	sock *sock
 }
 
-func (sp *space) close() {
-	sp.sock.close()
-	unix.Close(sp.fd)
+func (ns *namespace) close() {
+	ns.sock.close()
+	unix.Close(ns.fd)
 }
 
 // inThread runs f on an operating system thread of its own, which may change
@@ -49,12 +49,12 @@ func inThread(f func() error) error {
 
 // create makes a namespace: loopback up, IPv6 off until a network wants it,
 // and the field's two conveniences (ports below 1024 and ping for everybody).
-func create() (sp *space, err error) {
+func create() (ns *namespace, err error) {
 	err = inThread(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("unshare: %w", err)
 		}
-		if sp, err = here(); err != nil {
+		if ns, err = here(); err != nil {
 			return err
 		}
 		for _, kv := range [][2]string{
@@ -68,16 +68,16 @@ func create() (sp *space, err error) {
 				return err
 			}
 		}
-		return sp.sock.do(step{"bring up lo", upLink(1), nil})
+		return ns.sock.do(step{"bring up lo", upLink(1), nil})
 	})
-	if err != nil && sp != nil {
-		sp.close()
+	if err != nil && ns != nil {
+		ns.close()
 	}
-	return sp, err
+	return ns, err
 }
 
 // here opens the thread's namespace.
-func here() (*space, error) {
+func here() (*namespace, error) {
 	fd, err := unix.Open("/proc/thread-self/ns/net", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
@@ -87,11 +87,11 @@ func here() (*space, error) {
 		unix.Close(fd)
 		return nil, err
 	}
-	return &space{fd: fd, sock: s}, nil
+	return &namespace{fd: fd, sock: s}, nil
 }
 
 // enter opens the namespace mounted at path.
-func enter(path string) (sp *space, err error) {
+func enter(path string) (ns *namespace, err error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
@@ -101,10 +101,10 @@ func enter(path string) (sp *space, err error) {
 		if err := unix.Setns(fd, unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("enter %s: %w", path, err)
 		}
-		sp, err = here()
+		ns, err = here()
 		return err
 	})
-	return sp, err
+	return ns, err
 }
 
 // mounted tells whether a namespace is mounted at path.
@@ -113,22 +113,22 @@ func mounted(path string) bool {
 	return unix.Statfs(path, &st) == nil && st.Type == unix.NSFS_MAGIC
 }
 
-// space opens the namespace at path, or takes a new one and mounts it there.
-func (l *Links) space(path string) (sp *space, fresh bool, err error) {
+// openNamespace opens the namespace at path, or takes a new one and mounts it there.
+func (l *Links) openNamespace(path string) (ns *namespace, fresh bool, err error) {
 	if mounted(path) {
-		sp, err := enter(path)
-		return sp, false, err
+		ns, err := enter(path)
+		return ns, false, err
 	}
-	if sp = l.pool.take(); sp == nil {
-		if sp, err = create(); err != nil {
+	if ns = l.pool.take(); ns == nil {
+		if ns, err = create(); err != nil {
 			return nil, false, err
 		}
 	}
-	if err := bind(sp.fd, path); err != nil {
-		sp.close()
+	if err := bind(ns.fd, path); err != nil {
+		ns.close()
 		return nil, false, err
 	}
-	return sp, true, nil
+	return ns, true, nil
 }
 
 func bind(fd int, path string) error {
@@ -151,8 +151,8 @@ func bind(fd int, path string) error {
 }
 
 // configure gives the inner end its addresses, routes and sysctls.
-func (sp *space) configure(p desired.Plug) error {
-	index := sp.sock.index(p.Interface)
+func (ns *namespace) configure(p desired.Plug) error {
+	index := ns.sock.index(p.Interface)
 	if index == 0 {
 		return fmt.Errorf("interface %s did not appear", p.Interface)
 	}
@@ -162,21 +162,21 @@ func (sp *space) configure(p desired.Plug) error {
 			sys["net.ipv6.conf."+p.Interface+".disable_ipv6"] = "0"
 		}
 	}
-	if err := sp.writeSysctls(p.Interface, sys); err != nil {
+	if err := ns.writeSysctls(p.Interface, sys); err != nil {
 		return err
 	}
 	steps := []step{{"bring up " + p.Interface, upLink(index), nil}}
 	for _, a := range p.Addrs {
 		steps = append(steps, step{"add address " + a.String(), address(index, a, false), nil})
 	}
-	steps = append(append(steps, sp.routes(p, index, nil)...), sp.addVirtuals(p, index)...)
-	if err := sp.sock.do(steps...); err != nil {
+	steps = append(append(steps, ns.routes(p, index, nil)...), ns.addVirtuals(p, index)...)
+	if err := ns.sock.do(steps...); err != nil {
 		return err
 	}
-	return sp.writeSysctls(p.Interface, p.Sysctls)
+	return ns.writeSysctls(p.Interface, p.Sysctls)
 }
 
-func (sp *space) routes(p desired.Plug, index int, ignore []unix.Errno) (steps []step) {
+func (ns *namespace) routes(p desired.Plug, index int, ignore []unix.Errno) (steps []step) {
 	for _, gw := range []netip.Addr{p.Gateway4, p.Gateway6} {
 		if gw.IsValid() {
 			steps = append(steps, step{"add default route " + gw.String(), defaultRoute(index, gw, family(gw), false), ignore})
@@ -188,12 +188,12 @@ func (sp *space) routes(p desired.Plug, index int, ignore []unix.Errno) (steps [
 // writeSysctls writes "net.ipv4.x" keys in the namespace. The name of the
 // interface may have dots of its own. Other keys than those of the network are
 // the whole machine's.
-func (sp *space) writeSysctls(iface string, kv map[string]string) error {
+func (ns *namespace) writeSysctls(iface string, kv map[string]string) error {
 	if len(kv) == 0 {
 		return nil
 	}
 	return inThread(func() error {
-		if err := unix.Setns(sp.fd, unix.CLONE_NEWNET); err != nil {
+		if err := unix.Setns(ns.fd, unix.CLONE_NEWNET); err != nil {
 			return err
 		}
 		for k, v := range kv {
@@ -226,11 +226,11 @@ type pool struct {
 	wake chan struct{}
 
 	mu    sync.Mutex
-	free  []*space // guarded by mu
-	stops bool     // guarded by mu: nothing is added any more
+	free  []*namespace // guarded by mu
+	stops bool         // guarded by mu: nothing is added any more
 }
 
-func (p *pool) take() *space {
+func (p *pool) take() *namespace {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	select {
@@ -238,9 +238,9 @@ func (p *pool) take() *space {
 	default:
 	}
 	if n := len(p.free); n > 0 {
-		sp := p.free[n-1]
+		ns := p.free[n-1]
 		p.free = p.free[:n-1]
-		return sp
+		return ns
 	}
 	return nil
 }
@@ -253,17 +253,17 @@ func (p *pool) fill() (bool, error) {
 	if enough {
 		return false, nil
 	}
-	sp, err := create()
+	ns, err := create()
 	if err != nil {
 		return false, err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.stops {
-		sp.close()
+		ns.close()
 		return false, nil
 	}
-	p.free = append(p.free, sp)
+	p.free = append(p.free, ns)
 	return true, nil
 }
 
@@ -271,8 +271,8 @@ func (p *pool) drain() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stops = true
-	for _, sp := range p.free {
-		sp.close()
+	for _, ns := range p.free {
+		ns.close()
 	}
 	p.free = nil
 }

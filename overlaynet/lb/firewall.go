@@ -41,9 +41,9 @@ func (m model) patterns(mark string) (out []string) {
 	return out
 }
 
-// meetLocked makes the chains of others let our bridges through, or with no
+// openFirewallsLocked makes the chains of others let our bridges through, or with no
 // bridges left takes our rules out again.
-func (r *Rules) meetLocked() error {
+func (r *Rules) openFirewallsLocked() error {
 	c, err := nftables.New(nftables.AsLasting())
 	if err != nil {
 		return fmt.Errorf("open nftables: %w", err)
@@ -55,7 +55,7 @@ func (r *Rules) meetLocked() error {
 		return fmt.Errorf("list chains: %w", err)
 	}
 	for _, ch := range chains {
-		var want []guest
+		var want []exception
 		switch {
 		case ch.Table.Name == r.table.Name && ch.Table.Family == r.table.Family:
 			continue
@@ -70,7 +70,7 @@ func (r *Rules) meetLocked() error {
 			return fmt.Errorf("chain %s of table %s: %w", ch.Name, ch.Table.Name, err)
 		}
 	}
-	if r.warnings, err = doorWarnings(c, chains, r.model.inbound); err != nil {
+	if r.warnings, err = inputWarnings(c, chains, r.model.inbound); err != nil {
 		return err
 	}
 	if len(patterns) > 0 {
@@ -93,22 +93,22 @@ func closes(ch *nftables.Chain) bool {
 		ch.Table.Name == "firewalld" && strings.HasPrefix(ch.Name, "filter_FORWARD") && !strings.Contains(ch.Name, "POLICIES")
 }
 
-// guest is a rule of ours in a chain of others.
-type guest struct {
+// exception is a rule that we add to a chain of another firewall.
+type exception struct {
 	tag   string
 	match []expr.Any
 }
 
 // through are the rules that let our bridges forward.
-func through(patterns []string) (out []guest) {
+func through(patterns []string) (out []exception) {
 	for _, p := range patterns {
-		out = append(out, guest{"in " + p, onLink(true, p)}, guest{"out " + p, onLink(false, p)})
+		out = append(out, exception{"in " + p, onLink(true, p)}, exception{"out " + p, onLink(false, p)})
 	}
 	return out
 }
 
 // asks are those that let containers ask the resolver, which is on the host itself.
-func (m model) asks(mark string) (out []guest) {
+func (m model) asks(mark string) (out []exception) {
 	ports := map[uint16]bool{}
 	for _, p := range m.resolvers {
 		ports[p] = true
@@ -119,15 +119,15 @@ func (m model) asks(mark string) (out []guest) {
 		}
 		for _, port := range slices.Sorted(maps.Keys(ports)) {
 			number := &expr.Cmp{Op: expr.CmpOpEq, Register: reg1, Data: []byte{byte(port >> 8), byte(port)}}
-			out = append(out, guest{fmt.Sprintf("names udp %d %s", port, link), rule(onLink(true, link), ofUDP(), dport(reg1), number)},
-				guest{fmt.Sprintf("names tcp %d %s", port, link), rule(onLink(true, link), ofTCP(), dport(reg1), number)})
+			out = append(out, exception{fmt.Sprintf("names udp %d %s", port, link), rule(onLink(true, link), ofUDP(), dport(reg1), number)},
+				exception{fmt.Sprintf("names tcp %d %s", port, link), rule(onLink(true, link), ofTCP(), dport(reg1), number)})
 		}
 	}
 	return out
 }
 
 // letThroughLocked makes our rules in a chain of others those of want.
-func (r *Rules) letThroughLocked(c *nftables.Conn, ch *nftables.Chain, want []guest) error {
+func (r *Rules) letThroughLocked(c *nftables.Conn, ch *nftables.Chain, want []exception) error {
 	rules, err := c.GetRules(ch.Table, ch)
 	if err != nil {
 		return err

@@ -12,7 +12,9 @@ import (
 )
 
 // reachable tells whether the state says that a container of another node can be reached.
-func (w *throng) reachable(e stack.Endpoint) bool { return e.Node != "n1" && e.Up && !w.down[e.Node] }
+func (w *largeCluster) reachable(e stack.Endpoint) bool {
+	return e.Node != "n1" && e.Up && !w.down[e.Node]
+}
 
 // placed tells whether there is a way to a container of another node: from when
 // it has an address until that is given back, whether it runs or not.
@@ -23,7 +25,7 @@ func mac(addr string) string { return desired.MAC(parseAddr(addr)) }
 func nodeAddr(prefix, node string) string { return prefix + strings.TrimPrefix(node, "n") }
 
 // serving are the addresses of a service in a network: the ready ones, or all.
-func (w *throng) serving(a *area, service string) (all []string) {
+func (w *largeCluster) serving(a *largeNetwork, service string) (all []string) {
 	var ready []string
 	note := func(addr string, is bool) {
 		all = append(all, addr)
@@ -51,7 +53,7 @@ func (w *throng) serving(a *area, service string) (all []string) {
 }
 
 // used tells which networks have a container here.
-func (w *throng) used() map[string]bool {
+func (w *largeCluster) used() map[string]bool {
 	out := map[string]bool{}
 	for _, r := range w.here {
 		for _, at := range r.Attachments {
@@ -62,7 +64,7 @@ func (w *throng) used() map[string]bool {
 }
 
 // want is what the kernel is to have, a line for each thing.
-func (w *throng) want() (out []string) {
+func (w *largeCluster) want() (out []string) {
 	say := func(format string, a ...any) { out = append(out, fmt.Sprintf(format, a...)) }
 	for name := range w.used() {
 		a := w.nets[name]
@@ -91,17 +93,17 @@ func (w *throng) want() (out []string) {
 	return out
 }
 
-func (w *throng) wantMesh(say func(string, ...any)) {
+func (w *largeCluster) wantMesh(say func(string, ...any)) {
 	say("tunnel mesh vni 4096 udp 4789 from 192.0.2.1 learning false mtu 1450")
-	for i := 2; i <= crowdNodes; i++ {
+	for i := 2; i <= largeNodes; i++ {
 		on := fmt.Sprint("10.255.0.", i)
 		say("neighbour mesh %s %s", on, mac(on))
 		say("way mesh %s 192.0.2.%d", mac(on), i)
 		say("route default by %s", on)
 	}
-	for i := range crowdPublished {
+	for i := range largePublished {
 		name := fmt.Sprint("net", i)
-		service := (&area{index: i}).service(0)
+		service := (&largeNetwork{index: i}).service(0)
 		var all, ready []string
 		note := func(addr string, is bool) {
 			all = append(all, addr+":80")
@@ -134,7 +136,7 @@ func (w *throng) wantMesh(say func(string, ...any)) {
 	}
 }
 
-func (w *throng) wantLocals(say func(string, ...any)) {
+func (w *largeCluster) wantLocals(say func(string, ...any)) {
 	for _, r := range w.here {
 		for i, at := range r.Attachments {
 			a := w.nets[at.Network]
@@ -142,14 +144,14 @@ func (w *throng) wantLocals(say func(string, ...any)) {
 				say("self %s", at.Given4)
 			}
 			if len(r.Sandbox.Ports) > 0 && i == 0 && w.publishes(r.PortGroup) {
-				say("inlet %s", at.Given4)
+				say("mesh target %s", at.Given4)
 			}
 		}
 	}
 }
 
-func (w *throng) publishes(service string) bool {
-	for i := range crowdPublished {
+func (w *largeCluster) publishes(service string) bool {
+	for i := range largePublished {
 		if a := w.nets[fmt.Sprint("net", i)]; a != nil && a.service(0) == service {
 			return a.services[service].Service != ""
 		}
@@ -157,13 +159,13 @@ func (w *throng) publishes(service string) bool {
 	return false
 }
 
-// theWorld is what the host's resolver answers: it is asked for names with dots
+// upstreamAnswer is what the host's resolver answers: it is asked for names with dots
 // that are none of ours.
-const theWorld = "NOERROR 192.0.2.53"
+const upstreamAnswer = "NOERROR 192.0.2.53"
 
 // ask asks from inside of a few containers for everything in their networks,
 // and for something in another.
-func (w *throng) ask() {
+func (w *largeCluster) ask() {
 	for range 6 {
 		id, _ := pick(w, w.here)
 		r, want := w.here[id], map[string]string{}
@@ -172,11 +174,11 @@ func (w *throng) ask() {
 		}
 		for name, a := range w.nets {
 			if task, ok := pick(w, a.tasks); ok && !slices.ContainsFunc(r.Attachments, func(at stack.Attachment) bool { return at.Network == name || a.tasks[task].ID == id }) {
-				want[bareName(a.service(0))], want["tasks."+bareName(a.service(1))] = "NXDOMAIN", theWorld
+				want[bareName(a.service(0))], want["tasks."+bareName(a.service(1))] = "NXDOMAIN", upstreamAnswer
 				if strings.HasPrefix(a.tasks[task].Service, fmt.Sprintf("s%d/", a.index)) { // else it may be in a network of the asker too
-					want[task], want[task+"."+name] = "NXDOMAIN", theWorld
+					want[task], want[task+"."+name] = "NXDOMAIN", upstreamAnswer
 				}
-				want[bareName(a.service(0))+"."+name] = theWorld
+				want[bareName(a.service(0))+"."+name] = upstreamAnswer
 			}
 		}
 		must(w.t, in(w.t, r.NetNS, func() error {
@@ -201,9 +203,9 @@ func (w *throng) ask() {
 	}
 }
 
-func (w *throng) wantNames(a *area, want map[string]string) {
+func (w *largeCluster) wantNames(a *largeNetwork, want map[string]string) {
 	answer := func(list ...string) string { return strings.TrimSuffix("NOERROR "+strings.Join(list, " "), " ") }
-	for j := range crowdServices {
+	for j := range largeServices {
 		service := a.service(j)
 		tasks := w.serving(a, service)
 		s, there := a.services[service]
@@ -211,15 +213,15 @@ func (w *throng) wantNames(a *area, want map[string]string) {
 		if s.IPv4 != "" {
 			all = answer(s.IPv4)
 		} else if !there && len(tasks) == 0 {
-			all, of = "NXDOMAIN", theWorld
+			all, of = "NXDOMAIN", upstreamAnswer
 		}
 		want[bareName(service)], want["tasks."+bareName(service)], want[bareName(service)+"."+a.def.Name] = all, of, all
 		if all == "NXDOMAIN" {
-			want[bareName(service)+"."+a.def.Name] = theWorld
+			want[bareName(service)+"."+a.def.Name] = upstreamAnswer
 		}
 	}
 	for id, e := range a.tasks {
-		want[id+"."+a.def.Name] = theWorld
+		want[id+"."+a.def.Name] = upstreamAnswer
 		if _, here := w.here[id]; here || w.reachable(e) {
 			want[id+"."+a.def.Name] = answer(e.IPv4)
 		}

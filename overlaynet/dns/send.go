@@ -18,11 +18,11 @@ var errNoReply = errors.New("no answer to this question")
 // packets are for what servers answer, which may be longer than was agreed.
 var packets = sync.Pool{New: func() any { b := make([]byte, messageSize); return &b }}
 
-// put asks one server, which has askTime: over UDP, and whole over TCP when
-// that is truncated and the asker came over TCP himself. To one that came over
+// send asks one server, which has queryTimeout: over UDP, and whole over TCP when
+// that is truncated and the client came over TCP himself. To one that came over
 // UDP the truncated answer is passed on: he comes back over TCP if he minds.
-func (e *errand) put(ctx context.Context, server string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+func (e *upstreamQuery) send(ctx context.Context, server string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	ask := slices.Clone(e.packet)
 	binary.BigEndian.PutUint16(ask, uint16(rand.Uint32())) //nolint:gosec // the generator is seeded by the system and cannot be predicted
@@ -37,7 +37,7 @@ func (e *errand) put(ctx context.Context, server string) ([]byte, error) {
 
 // dial connects, until ctx ends; to a server inside a container's namespace from there.
 func dial(ctx context.Context, network, server string) (net.Conn, func(), error) {
-	addr, space, there := strings.Cut(server, " ")
+	addr, nsPath, there := strings.Cut(server, " ")
 	var c net.Conn
 	connect := func() (err error) {
 		c, err = new(net.Dialer).DialContext(ctx, network, addr)
@@ -45,7 +45,7 @@ func dial(ctx context.Context, network, server string) (net.Conn, func(), error)
 	}
 	var err error
 	if there {
-		err = inSpace(space, connect)
+		err = inNamespace(nsPath, connect)
 	} else {
 		err = connect()
 	}
@@ -58,7 +58,7 @@ func dial(ctx context.Context, network, server string) (net.Conn, func(), error)
 
 // overUDP takes the first packet that answers the question; each has a socket
 // and thereby a port of its own, which somebody who makes up answers must guess.
-func (e *errand) overUDP(ctx context.Context, server string, ask []byte) ([]byte, error) {
+func (e *upstreamQuery) overUDP(ctx context.Context, server string, ask []byte) ([]byte, error) {
 	c, end, err := dial(ctx, "udp", server)
 	if err != nil {
 		return nil, err
@@ -80,7 +80,7 @@ func (e *errand) overUDP(ctx context.Context, server string, ask []byte) ([]byte
 	}
 }
 
-func (e *errand) overTCP(ctx context.Context, server string, ask []byte) ([]byte, error) {
+func (e *upstreamQuery) overTCP(ctx context.Context, server string, ask []byte) ([]byte, error) {
 	c, end, err := dial(ctx, "tcp", server)
 	if err != nil {
 		return nil, err
@@ -102,7 +102,7 @@ func (e *errand) overTCP(ctx context.Context, server string, ask []byte) ([]byte
 // accept returns m if it is a reply to the question, and none to another that
 // came late or was made up; nil otherwise. In what letters a server repeats the
 // question is its business. One that understands nothing may leave it out.
-func (e *errand) accept(m, ask []byte) []byte {
+func (e *upstreamQuery) accept(m, ask []byte) []byte {
 	switch {
 	case len(m) < headerSize || m[0] != ask[0] || m[1] != ask[1] || m[2]&0x80 == 0:
 		return nil

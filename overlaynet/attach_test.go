@@ -102,18 +102,18 @@ func TestConnectAndDisconnectWhileTalking(t *testing.T) {
 	ctx := context.Background()
 	web := n.connect(overlaynet.Sandbox{ID: "web", Attachments: on("a")})
 	peer := n.connect(overlaynet.Sandbox{ID: "peer", Attachments: on("a")})
-	far := n.connect(overlaynet.Sandbox{ID: "far", Attachments: on("b")})
+	other := n.connect(overlaynet.Sandbox{ID: "far", Attachments: on("b")})
 	serve(t, web.NetNS, "web", "tcp", ":80")
 	before := run(t, "nsenter", "--net="+web.NetNS, "ip", "-o", "link", "show", "eth0")
 	for i := range 5 {
 		c, err := n.ConnectNetwork(ctx, "web", stack.Attachment{Network: "b", Aliases: []string{"web"}})
 		must(t, err)
-		wantAsk(t, fmt.Sprint("round ", i), far.NetNS, "tcp", ip(c, 1)+":80", "web "+ip(far, 0))
-		wantAsk(t, fmt.Sprint("round ", i), far.NetNS, "tcp", "["+ip6(c, 1)+"]:80", "web "+ip6(far, 0))
+		wantAsk(t, fmt.Sprint("round ", i), other.NetNS, "tcp", ip(c, 1)+":80", "web "+ip(other, 0))
+		wantAsk(t, fmt.Sprint("round ", i), other.NetNS, "tcp", "["+ip6(c, 1)+"]:80", "web "+ip6(other, 0))
 		wantAsk(t, fmt.Sprint("round ", i), peer.NetNS, "tcp", ip(web, 0)+":80", "web "+ip(peer, 0))
 		_, err = n.DisconnectNetwork(ctx, "web", "b")
 		must(t, err)
-		wantNone(t, fmt.Sprint("round ", i), far.NetNS, "tcp", ip(c, 1)+":80")
+		wantNone(t, fmt.Sprint("round ", i), other.NetNS, "tcp", ip(c, 1)+":80")
 	}
 	if after := run(t, "nsenter", "--net="+web.NetNS, "ip", "-o", "link", "show", "eth0"); after != before {
 		t.Errorf("its first interface became\n%s\nfrom\n%s", after, before)
