@@ -14,6 +14,7 @@ import (
 
 // Everything that an attachment may say is done, or refused.
 func TestAttachments(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -95,6 +96,7 @@ func TestAttachments(t *testing.T) {
 // A connection goes on while other networks of the container come and go, and
 // what another network says is heard at once.
 func TestConnectAndDisconnectWhileTalking(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}

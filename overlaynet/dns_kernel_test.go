@@ -20,6 +20,7 @@ import (
 // Names over real sockets from inside containers; also when a DNS server of the
 // host comes to have port 53 of every address, and when a container publishes it.
 func TestNamesFromContainers(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -84,6 +85,7 @@ func TestNamesFromContainers(t *testing.T) {
 // A network that is removed and made again at once gets its subnet again, before
 // what was left of the old one has gone.
 func TestNamesInANetworkThatIsMadeAgain(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}

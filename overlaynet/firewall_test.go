@@ -15,6 +15,7 @@ import (
 // leave them, containers work all the same, also after those have written
 // their rules anew; and nothing of ours stays in theirs.
 func TestBesideOtherFirewalls(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -76,6 +77,7 @@ func TestBesideOtherFirewalls(t *testing.T) {
 
 // What only the older iptables says is told, with the command that helps.
 func TestOldIptablesIsTold(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}

@@ -21,6 +21,7 @@ func dualNet(name string, n int) stack.Network {
 // Two networks, an internal one, and a neighbour of the host that routes to
 // them all: over both families, nothing passes that nobody allowed.
 func TestIsolationOverIPv6(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -77,6 +78,7 @@ func TestIsolationOverIPv6(t *testing.T) {
 // frames for 127.0.0.1 to our hardware address. That such frames do arrive is
 // shown by a listener of the host itself, once the kernel's own guard is off.
 func TestLoopbackBindingAgainstANeighbour(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -111,6 +113,7 @@ func TestLoopbackBindingAgainstANeighbour(t *testing.T) {
 }
 
 func TestDriverOptions(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -188,6 +191,7 @@ func TestDriverOptions(t *testing.T) {
 
 // ip_range, gateway, aux_addresses and a second subnet, used to the last address.
 func TestIPAMConfig(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -234,6 +238,7 @@ func TestIPAMConfig(t *testing.T) {
 // Bridges of a host on which br_netfilter works (Docker and Kubernetes load
 // it) still tell containers apart and let them reach themselves.
 func TestUnderBridgeNetfilter(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}

@@ -17,6 +17,7 @@ import (
 )
 
 func TestContainersTalkAndNetworksAreIsolated(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -57,6 +58,7 @@ func TestContainersTalkAndNetworksAreIsolated(t *testing.T) {
 }
 
 func TestPublishedPorts(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -128,6 +130,7 @@ func TestPublishedPorts(t *testing.T) {
 }
 
 func TestBalancing(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -183,6 +186,7 @@ func TestBalancing(t *testing.T) {
 }
 
 func TestIPv6AndStatic(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -220,6 +224,7 @@ func TestIPv6AndStatic(t *testing.T) {
 }
 
 func TestNetworksOfARunningSandbox(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}

@@ -202,6 +202,7 @@ func (w *largeCluster) remove(a *largeNetwork, again bool) {
 // containers. After 500 changes kernel and names are what the state says, with
 // nothing twice and nothing left over; and nothing is left of all that in the end.
 func TestLargeCluster(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}

@@ -15,6 +15,7 @@ import (
 
 // A free port comes back with its container, unless somebody took it meanwhile.
 func TestFreePortsAreRemembered(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -40,6 +41,7 @@ func TestFreePortsAreRemembered(t *testing.T) {
 // Of many who want one port, one gets it; and who asks for any port gets one
 // of his own. Nothing is left of those that lost.
 func TestConcurrentClaims(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -96,6 +98,7 @@ func TestConcurrentClaims(t *testing.T) {
 // published reaches the container, with its own address; and another's port
 // next to it is not disturbed.
 func TestDatagramsFromBefore(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -122,6 +125,7 @@ func TestDatagramsFromBefore(t *testing.T) {
 
 // A container of an internal network publishes when it joins another one.
 func TestPublishedWhenItGetsOut(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}

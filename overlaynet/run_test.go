@@ -57,6 +57,7 @@ func TestChangesOfTheStateAreCheap(t *testing.T) {
 
 // A look that fails is repeated soon.
 func TestFailedLookIsRepeated(t *testing.T) {
+	t.Parallel()
 	src, k := newSource(bridgeNet("front", "10.70.1.0/24")), newKernel()
 	m := k.manager(t, src)
 	k.failing("Check", errors.New("no"))
@@ -149,6 +150,7 @@ func TestRepairGoesOn(t *testing.T) {
 
 // What went wrong once and was made good by a look at everything is no problem any more.
 func TestTroubleEndsWithALook(t *testing.T) {
+	t.Parallel()
 	src, k := newSource(bridgeNet("front", "10.70.1.0/24"), bridgeNet("back", "10.70.2.0/24")), newKernel()
 	m := k.manager(t, src)
 	_, err := m.Connect(t.Context(), overlaynet.Sandbox{ID: "c", Attachments: on("back")})

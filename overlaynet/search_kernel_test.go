@@ -22,6 +22,7 @@ import (
 // name is never sent to the world with a search domain behind it, one that is
 // nobody's is. Domains with resolvers of their own change under a container that runs.
 func TestSearchAndForwardedDomains(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}

@@ -21,6 +21,7 @@ import (
 // Every config is reached from every other, twice the same changes nothing,
 // and the zero Config leaves no trace.
 func TestSetInRandomOrder(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -86,6 +87,7 @@ func closeConn(c io.Closer) {
 // A daemon that dies and comes back finds its containers as they were: a
 // connection goes on; what no container uses is swept.
 func TestRestore(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -138,6 +140,7 @@ func TestRestore(t *testing.T) {
 
 // What somebody deletes by hand comes back.
 func TestRepair(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -182,6 +185,7 @@ func TestRepair(t *testing.T) {
 // A bridge that waits for its next container is repaired as well: that container
 // would start in a broken network, or not at all.
 func TestIdleNetworksAreRepaired(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -217,6 +221,7 @@ func TestIdleNetworksAreRepaired(t *testing.T) {
 // Set alone, without the loop that watches, puts right what somebody deleted;
 // and says nothing to the kernel when nothing is wrong.
 func TestSetRepairs(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -269,6 +274,7 @@ func TestSetRepairs(t *testing.T) {
 
 // The last network of the node takes the table with it.
 func TestNoTableWithoutNetworks(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}
@@ -280,6 +286,7 @@ func TestNoTableWithoutNetworks(t *testing.T) {
 }
 
 func TestErrorsChangeNothing(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}

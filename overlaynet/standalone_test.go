@@ -41,6 +41,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 // A container without a task gets its address from the managers, and they
 // learn when it leaves and what it is called.
 func TestPlainContainers(t *testing.T) {
+	t.Parallel()
 	src, k := newSource(span("front", 1), span("back", 2)), newKernel()
 	m := running(t, k, src)
 	c, err := m.Connect(t.Context(), overlaynet.Sandbox{ID: "p", Name: "p", DNSNames: []string{"p", "pp"}, Attachments: on("front")})

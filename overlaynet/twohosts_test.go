@@ -158,6 +158,7 @@ func echo(t *testing.T, path, addr string) {
 // a port is reached on the host that has no container behind it; a task that
 // goes is not waited for; a restart of the process interrupts nothing.
 func TestTwoHosts(t *testing.T) {
+	t.Parallel()
 	if !inHost(t) {
 		return
 	}

@@ -55,6 +55,7 @@ func answerAs(t *testing.T, path string, port uint16, to string) string {
 // and its mate answers it: it gets to no other network, not out of an internal
 // one, to no tunnel of the node and no other address of it.
 func TestForgedConnectionsLeadNowhere(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -112,6 +113,7 @@ func TestForgedConnectionsLeadNowhere(t *testing.T) {
 // as the sender, and nobody who asks from the port of a node's tunnel: the answer
 // would arrive there as a frame.
 func TestPublishedPortsAnswerNoForgedSenders(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -156,6 +158,7 @@ func TestPublishedPortsAnswerNoForgedSenders(t *testing.T) {
 // A container may be a router: what it brings from elsewhere reaches its own
 // network, also when that is another one of ours.
 func TestRoutersReachTheirNetwork(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

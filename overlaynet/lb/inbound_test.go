@@ -15,6 +15,7 @@ import (
 // To the port of the tunnels only nodes may send: not a stranger, not the host's
 // own users, not a container that writes a node's address on its packets.
 func TestTunnelsHearNodesOnly(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -65,6 +66,7 @@ func TestTunnelsHearNodesOnly(t *testing.T) {
 // A container's packets leave with its node's address, from which other nodes
 // take frames of every network: to the port of their tunnels it gets nowhere.
 func TestContainersReachNoTunnelOfOtherNodes(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -88,6 +90,7 @@ func TestContainersReachNoTunnelOfOtherNodes(t *testing.T) {
 // A closed input chain is its owner's: the command to type is told, and no more
 // once it was typed.
 func TestClosedInputIsTold(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -127,6 +130,7 @@ func TestClosedInputIsTold(t *testing.T) {
 
 // An idle connection is remembered for weeks, half open for a day.
 func TestIdleConnectionsAreRemembered(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

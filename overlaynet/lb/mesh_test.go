@@ -64,6 +64,7 @@ func reachesFromEverywhere(t *testing.T, v6 bool) {
 
 // Containers and nodes ask any node, for their own service too.
 func TestMeshHairpins(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -101,6 +102,7 @@ func TestMeshHairpins(t *testing.T) {
 
 // What the kernel cannot translate the daemon forwards, to other nodes too.
 func TestMeshIsUsedByReservedSockets(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -120,6 +122,7 @@ func TestMeshIsUsedByReservedSockets(t *testing.T) {
 
 // A client uses one port for connections to all nodes, which lead to one task.
 func TestMeshKeepsConnectionsOfOnePortApart(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -184,6 +187,7 @@ func reuse(_, _ string, c syscall.RawConn) error {
 
 // Nothing but published ports is reached over the mesh.
 func TestMeshLetsNothingElseThrough(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -213,6 +217,7 @@ func TestMeshLetsNothingElseThrough(t *testing.T) {
 
 // The virtual address of a service leads to the same task by the network's own tunnel.
 func TestMeshIsNotForVirtualAddresses(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -250,6 +255,7 @@ func TestMeshIsNotForVirtualAddresses(t *testing.T) {
 // A connection goes on when the daemons of both nodes are new processes, and
 // after somebody has flushed all rules; nothing of the mesh stays in the end.
 func TestMeshOutlivesItsDaemons(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

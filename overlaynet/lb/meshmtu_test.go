@@ -63,6 +63,7 @@ func pathMTU(t *testing.T, path, network, addr string) (mtu int) {
 
 // Who sends too large packets hears of it, wherever the narrow place is.
 func TestMeshPathMTU(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

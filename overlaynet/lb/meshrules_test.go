@@ -25,6 +25,7 @@ func inboundOf(device string, peers ...byte) *desired.Inbound {
 // Every state of the mesh reached by changes is the one written at once, and
 // what somebody does to its rules is seen and put right.
 func TestMeshRules(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

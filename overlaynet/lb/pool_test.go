@@ -14,6 +14,7 @@ import (
 
 // A service may have thousands of tasks.
 func TestLargePools(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

@@ -18,6 +18,7 @@ import (
 // Whoever holds a port, in whatever way, is named; what does not collide is
 // given.
 func TestHoldersAreNamed(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -81,6 +82,7 @@ func hold(t testing.TB, network, addr string) (release func()) {
 
 // Another program is named by its name.
 func TestForeignProgramIsNamed(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

@@ -84,6 +84,7 @@ func ruleset(t testing.TB) string { return nettest.Run(t, "nft", "list", "rulese
 // Whatever somebody does to the table by hand, Check sees it and puts it
 // right; on an unharmed table it writes nothing.
 func TestCheckRepairsEveryDamage(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -153,6 +154,7 @@ func TestCheckRepairsEveryDamage(t *testing.T) {
 
 // Changes after a flushed ruleset heal it, and other tables are left alone.
 func TestApplyAfterFlush(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -177,6 +179,7 @@ func TestApplyAfterFlush(t *testing.T) {
 // From any content to any other by changes equals the same content written at
 // once, and a second Apply of what is there sends nothing.
 func TestEveryContentFromEveryOther(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -270,6 +273,7 @@ func sorted(s string) string {
 
 // Concurrent changes all arrive.
 func TestConcurrentChanges(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

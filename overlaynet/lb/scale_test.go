@@ -51,6 +51,7 @@ func manyPool(i, backends int) *desired.Pool {
 // A thousand services come in one transaction, one change among them costs
 // little, and a flushed ruleset is written anew as a whole.
 func TestThousandServices(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

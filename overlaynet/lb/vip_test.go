@@ -19,6 +19,7 @@ import (
 // A service's address answers in its own network, over every protocol, and the
 // service sees who asks.
 func TestVirtualAddressLeadsToTheService(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -70,6 +71,7 @@ func wantRefused(t testing.TB, what string, from box, network, addr string) {
 
 // Networks share nothing: not the addresses of their services either.
 func TestVirtualAddressesOfOtherNetworks(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -113,6 +115,7 @@ func TestVirtualAddressesOfOtherNetworks(t *testing.T) {
 }
 
 func TestEqualSpread(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -137,6 +140,7 @@ func TestEqualSpread(t *testing.T) {
 // Of a sticky service each client keeps its backend, over IPv4 and IPv6 and
 // published ports, and when a backend goes only its own clients move.
 func TestStickyClients(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -221,6 +225,7 @@ func askAs(t testing.TB, b box, from netip.Addr, addr string) (name string) {
 // With nobody behind it, a service's address refuses at once: whoever asks anew,
 // and whoever is in the middle of something.
 func TestEmptyPoolRefuses(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -260,6 +265,7 @@ func TestEmptyPoolRefuses(t *testing.T) {
 // What is connected stays so when its backend leaves the pool (it drains), when
 // others come, and when the table is written anew.
 func TestPoolChangeKeepsConnections(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -297,6 +303,7 @@ func TestPoolChangeKeepsConnections(t *testing.T) {
 // or it was idle for longer than any timeout) goes on or is reset: neither end
 // waits for what never comes.
 func TestForgottenConnections(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

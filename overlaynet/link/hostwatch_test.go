@@ -15,6 +15,7 @@ import (
 
 // TestTheHostsOwnChangesAreHeard: an address, a route, another MTU.
 func TestTheHostsOwnChangesAreHeard(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

@@ -52,6 +52,7 @@ func (x late) news() (out []message) {
 // What we do ourselves wakes nobody, however late it is heard of: it is there
 // again, or nobody wants it any more.
 func TestOwnChangesAreNoDamage(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

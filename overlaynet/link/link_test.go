@@ -72,6 +72,7 @@ func inside(t testing.TB, path string, args ...string) string {
 
 // What a sandbox gets is what was asked for.
 func TestSandbox(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -121,6 +122,7 @@ func TestSandbox(t *testing.T) {
 
 // A container's default routes follow its networks; other routes stay.
 func TestReroute(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -144,6 +146,7 @@ func TestReroute(t *testing.T) {
 // What somebody changes by hand on the host's side comes back, and setting
 // what is right writes nothing.
 func TestSetRepairsAndOtherwiseWritesNothing(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -202,6 +205,7 @@ func TestSetRepairsAndOtherwiseWritesNothing(t *testing.T) {
 // A container's own changes inside its namespace are its own business: a VPN
 // client sets its default route there.
 func TestInsideIsLeftAlone(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -220,6 +224,7 @@ func TestInsideIsLeftAlone(t *testing.T) {
 // A bridge with a name of the user's choice is ours by its mark; somebody
 // else's interface of that name is neither used nor removed.
 func TestNamedBridges(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -255,6 +260,7 @@ func linksOf(t testing.TB) string {
 
 // A sandbox that cannot be made whole leaves nothing.
 func TestBadPlugLeavesNothing(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -288,6 +294,7 @@ func TestBadPlugLeavesNothing(t *testing.T) {
 
 // Many at once, in and out.
 func TestManyAtOnce(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -324,6 +331,7 @@ func TestManyAtOnce(t *testing.T) {
 // Links are removed together; one that cannot go is an error of its own
 // caller, and of nobody else.
 func TestOneThatStaysHoldsUpNobody(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

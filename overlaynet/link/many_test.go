@@ -38,6 +38,7 @@ func remotesOf(s desired.Segment, n int) (list []desired.Remote) {
 // What changes is told to the kernel and nothing else; the next process takes
 // over what there is.
 func TestRemotesCostTheDifference(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -80,6 +81,7 @@ func TestRemotesCostTheDifference(t *testing.T) {
 
 // Two hundred networks that span nodes are looked at in a moment.
 func TestManyTunnels(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

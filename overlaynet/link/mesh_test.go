@@ -90,6 +90,7 @@ func allRouting(t *testing.T) string {
 
 // A change costs what it changes, with a hundred peers and thousands of tasks.
 func TestMeshChangesCostTheDifference(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -141,6 +142,7 @@ func TestMeshChangesCostTheDifference(t *testing.T) {
 
 // Whatever somebody does to it by hand is noticed, and put right by the next call.
 func TestMeshIsRepaired(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -201,6 +203,7 @@ func TestMeshIsRepaired(t *testing.T) {
 // Rules and routes of others, and of another node's mesh, are left alone, and
 // nothing of ours stays.
 func TestMeshLeavesNoTrace(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -242,6 +245,7 @@ func TestMeshLeavesNoTrace(t *testing.T) {
 
 // A process may be killed between any two steps: the next one goes on from there.
 func TestMeshAfterEveryPartialSet(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -279,6 +283,7 @@ func TestMeshAfterEveryPartialSet(t *testing.T) {
 
 // What cannot be done is said, and the rest is done.
 func TestMeshWithBadPeers(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

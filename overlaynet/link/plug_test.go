@@ -14,6 +14,7 @@ import (
 
 // An interface may have dots in its name, also where the keys of its settings have them.
 func TestInterfaceWithDots(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -32,6 +33,7 @@ func TestInterfaceWithDots(t *testing.T) {
 // A plug that could not be made whole is made anew by the next call, and not
 // taken for a whole one.
 func TestHalfMadePlug(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -53,6 +55,7 @@ func TestHalfMadePlug(t *testing.T) {
 // One call repairs all plugs of a sandbox, also when they are damaged in
 // different ways.
 func TestSeveralDamagesAtOnce(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

@@ -24,6 +24,7 @@ func (h *host) see(s desired.Segment) string {
 // What somebody changes by hand comes back when the segment is set again, and
 // setting what is right writes nothing.
 func TestTunnelsAreRepaired(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -104,6 +105,7 @@ func (h *host) sent(s desired.Segment) (n int) {
 // Only what is for a container of another node leaves the node: no broadcast,
 // no multicast, no question for an address, nothing for an unknown one.
 func TestNothingElseLeavesTheNode(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -155,6 +157,7 @@ func TestNothingElseLeavesTheNode(t *testing.T) {
 // A container that has moved to another node is reached there at once, with
 // the connection that was made before.
 func TestMovedContainer(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -209,6 +212,7 @@ func TestMovedContainer(t *testing.T) {
 
 // The zero desire leaves no trace, in whatever order it comes.
 func TestTunnelsLeaveNoTrace(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -262,6 +266,7 @@ func TestTunnelsLeaveNoTrace(t *testing.T) {
 
 // Deleted entries, routes and tunnels are noticed; what we do ourselves is not.
 func TestDamageIsNoticed(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

@@ -18,6 +18,7 @@ import (
 // A connection to a container that is gone ends at once, however it was
 // reached; others go on.
 func TestConnectionsToNobodyEnd(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

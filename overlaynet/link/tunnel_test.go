@@ -10,6 +10,7 @@ import (
 
 // Containers of three hosts talk over every kind of network and underlay.
 func TestNetworksSpanHosts(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}

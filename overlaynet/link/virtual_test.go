@@ -18,6 +18,7 @@ import (
 // by containers of this node, of another and by the asker itself, though the
 // answers stay within the network; what is not translated is left alone.
 func TestTranslatedWithinANetwork(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -108,6 +109,7 @@ func (b box) hear(t *testing.T, from box, network, to string) (said string) {
 // Sandboxes that exist get the routes and the MTU that their network gets
 // later, and keep what they have set themselves.
 func TestSandboxesFollowTheirNetwork(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -167,6 +169,7 @@ func TestSandboxesFollowTheirNetwork(t *testing.T) {
 // A container that sends with the address of another node's container gets
 // nothing of its traffic.
 func TestNobodyTakesOverARemoteContainer(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
@@ -185,6 +188,7 @@ func TestNobodyTakesOverARemoteContainer(t *testing.T) {
 // Containers of a network that keeps them apart reach each other neither on
 // their node nor on another, but the gateway.
 func TestSeparateOnEveryNode(t *testing.T) {
+	t.Parallel()
 	if !nettest.InHost(t) {
 		return
 	}
