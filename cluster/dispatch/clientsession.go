@@ -73,11 +73,12 @@ func (s *clientSession) run(ctx context.Context) error {
 	loops.Go(func() { s.cancel(s.receiveLoop(ctx, incoming)) })
 	loops.Go(func() { s.sendLoop(ctx, descriptions) })
 	loops.Go(func() { s.describeLoop(ctx, descriptions) })
-	s.cancel(s.loop(ctx, incoming))
+	err := s.loop(ctx, incoming)
+	s.cancel(err)
 	c.session.Store(nil)
 	close(s.done)
 	loops.Wait()
-	return context.Cause(ctx)
+	return err
 }
 
 // loop never blocks on the stream, so it notices a leader that stops answering.
