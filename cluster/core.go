@@ -6,8 +6,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/dhow-project/dhow/cluster/dispatch"
 	"github.com/dhow-project/dhow/cluster/state"
@@ -16,19 +14,19 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Core is the manager as sessions of nodes need it.
+// Core returns the manager as the dispatcher needs it.
 func (m *Manager) Core() dispatch.Core { return core{m} }
 
+// core implements dispatch.Core.
 type core struct{ m *Manager }
 
 func (c core) Changed() <-chan struct{}                   { return c.m.Changed() }
+func (c core) Index() uint64                              { return c.m.Index() }
 func (c core) Assignments(node string) []stack.Assignment { return c.m.Assignments(node) }
 func (c core) Verify(ctx context.Context) error           { return c.m.Verify(ctx) }
 
-// Topics fits dispatch.Core.
 func (c core) Topics(node string) []string { return view.Topics(c.m.store.Snapshot(), node) }
 
-// Directory fits dispatch.Core.
 func (c core) Directory(topic string, keys []string) *stack.Directory {
 	return view.Directory(c.m.store.Snapshot(), topic, keys)
 }
@@ -42,7 +40,7 @@ func (c core) Hello(ctx context.Context, node string, d dispatch.Description) er
 	return err
 }
 
-// Report leaves out tasks of other nodes: each node speaks for its own.
+// Report ignores the tasks of other nodes, because a node may report only its own.
 func (c core) Report(ctx context.Context, node string, reports []stack.TaskReport) error {
 	snap := c.m.store.Snapshot()
 	own := make([]stack.TaskReport, 0, len(reports))
@@ -54,7 +52,6 @@ func (c core) Report(ctx context.Context, node string, reports []stack.TaskRepor
 	return c.m.Report(ctx, own)
 }
 
-// View is what every node is told of the cluster.
 func (c core) View() dispatch.View {
 	snap := c.m.store.Snapshot()
 	v := dispatch.View{Cluster: snap.Cluster().ID, Networks: c.m.Networks()}
@@ -82,30 +79,28 @@ func (c core) View() dispatch.View {
 // nodes: "none" keeps commands for the cluster to the sockets of managers.
 const WorkerRequests = "dhow.worker-requests"
 
-// MayAsk reports whether requests that a node passes on are to be answered.
+// MayAsk reports whether a node may forward requests.
 func (m *Manager) MayAsk(node string) bool {
 	snap := m.store.Snapshot()
 	n, c := snap.Node(node), snap.Cluster()
 	return n != nil && c != nil && (n.Role == stack.RoleManager || c.Settings.Labels[WorkerRequests] != "none")
 }
 
-// RootsDigest tells two bundles of roots apart.
+// RootsDigest identifies a bundle of root certificates.
 func RootsDigest(roots []byte) string {
 	sum := sha256.Sum256(roots)
 	return hex.EncodeToString(sum[:])
 }
 
-// Touched tells the sessions whom the changes after an index concern. A stack,
+// Touched maps the changes after an index to the records they affect. A stack,
 // service, network, secret or config concerns the nodes that run its tasks.
 func (c core) Touched(since uint64) dispatch.Touched {
 	list, now, ok := c.m.store.Since(since)
-	out := dispatch.Touched{Index: now}
 	if !ok {
-		out.All, out.View = true, true
-		return out
+		return dispatch.Touched{Index: now, All: true, View: true}
 	}
-	out.Nodes = map[string][]string{}
-	var stacks map[string]bool
+	out := dispatch.Touched{Index: now, Nodes: map[string][]string{}}
+	stacks := map[string]bool{}
 	snap := c.m.store.Snapshot()
 	for _, t := range list {
 		switch t.Table {
@@ -117,7 +112,7 @@ func (c core) Touched(since uint64) dispatch.Touched {
 			if ids, seen := out.Nodes[t.Node]; t.Node != "" && (!seen || ids != nil) {
 				out.Nodes[t.Node] = append(ids, t.Key)
 			}
-		case state.TableEndpoint: // its node's topics may be others now
+		case state.TableEndpoint: // its node may need other directories now
 			if _, seen := out.Nodes[t.Node]; !seen {
 				out.Nodes[t.Node] = []string{}
 			}
@@ -127,13 +122,14 @@ func (c core) Touched(since uint64) dispatch.Touched {
 			out.View, out.Nodes[c.m.NodeID()] = true, nil
 		case state.TableNetwork:
 			out.View = true
-			stacks = add(stacks, t.Stack)
+			stacks[t.Stack] = true
 		case state.TableSecret, state.TableConfig, state.TableStack, state.TableService:
-			stacks = add(stacks, t.Stack)
+			stacks[t.Stack] = true
 		}
 	}
 	out.Topics = view.ChangedKeys(snap, list)
-	for _, name := range slices.Sorted(maps.Keys(stacks)) {
+	delete(stacks, "") // objects outside any stack
+	for name := range stacks {
 		for _, t := range snap.Tasks(name) {
 			if t.Node != "" {
 				out.Nodes[t.Node] = nil
@@ -142,20 +138,6 @@ func (c core) Touched(since uint64) dispatch.Touched {
 	}
 	return out
 }
-
-func add(set map[string]bool, key string) map[string]bool {
-	if key == "" {
-		return set
-	}
-	if set == nil {
-		set = map[string]bool{}
-	}
-	set[key] = true
-	return set
-}
-
-// Index fits dispatch.Core.
-func (c core) Index() uint64 { return c.m.Index() }
 
 // Verify returns when everything that was acknowledged before the call can be read here.
 func (m *Manager) Verify(ctx context.Context) error { return leadership(m.raft.Verify(ctx)) }
