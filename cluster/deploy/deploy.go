@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/cluster/vault"
 	"github.com/dhow-project/dhow/stack"
 	"github.com/dhow-project/dhow/stack/plan"
@@ -39,14 +40,21 @@ func (d *Deployer) Deploy(ctx context.Context, req Request) (_ *plan.Plan, index
 	}
 	req = d.withOrigin(ctx, req)
 	images := d.lookUpImages(ctx, req)
+	return d.commit(ctx, func(snap *state.Snapshot) (resolved, error) {
+		return d.resolve(snap, req, images)
+	})
+}
 
+// commit runs the stages that need the write lock, all on one snapshot. Every source
+// of definitions passes through it with its own resolve.
+func (d *Deployer) commit(ctx context.Context, resolve func(*state.Snapshot) (resolved, error)) (*plan.Plan, uint64, error) {
 	if err := d.cfg.Writer.Lock(ctx); err != nil {
 		return nil, 0, err
 	}
 	defer d.cfg.Writer.Unlock()
 	snap := d.cfg.Store.Snapshot()
 
-	r, err := d.resolve(snap, req, images)
+	r, err := resolve(snap)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -54,7 +62,7 @@ func (d *Deployer) Deploy(ctx context.Context, req Request) (_ *plan.Plan, index
 	if err != nil {
 		return p, 0, err
 	}
-	index, err = d.record(ctx, snap, r, p)
+	index, err := d.record(ctx, snap, r, p)
 	return p, index, err
 }
 

@@ -24,22 +24,9 @@ type RollbackOptions struct {
 // secrets and configs that it had. Its results are those of Deploy.
 func (d *Deployer) Rollback(ctx context.Context, name string, opt RollbackOptions) (_ *plan.Plan, index uint64, err error) {
 	defer wrap(&err, name)
-	if err := d.cfg.Writer.Lock(ctx); err != nil {
-		return nil, 0, err
-	}
-	defer d.cfg.Writer.Unlock()
-	snap := d.cfg.Store.Snapshot()
-
-	r, err := d.resolveRevision(snap, name, opt)
-	if err != nil {
-		return nil, 0, err
-	}
-	p, err := d.plan(snap, r)
-	if err != nil {
-		return p, 0, err
-	}
-	index, err = d.record(ctx, snap, r, p)
-	return p, index, err
+	return d.commit(ctx, func(snap *state.Snapshot) (resolved, error) {
+		return d.resolveRevision(snap, name, opt)
+	})
 }
 
 // resolveRevision loads a revision, which was checked and resolved when it was stored.
