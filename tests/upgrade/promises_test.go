@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -26,6 +27,7 @@ import (
 // the reason. Whatever else has gone is a promise that was broken.
 var excused = map[string]string{
 	"stack/compose.Variable":    "no command printed it and nothing stored it",
+	"volumes/backup.Check":      "it was never encoded; the API sent api.BackupCheck",
 	"POST /secrets/{rest...}":   "it refused them all; what there is has requests of its own",
 	"DELETE /secrets/{rest...}": "likewise",
 	"POST /configs/{rest...}":   "likewise",
@@ -164,7 +166,8 @@ func members(out map[string]string, pkg string, spec *ast.TypeSpec) {
 			name = f.Names[0].Name
 		}
 		if name != "" {
-			out[fmt.Sprintf("%s.%s.%s", pkg, spec.Name.Name, name)] = strings.TrimPrefix(types.ExprString(f.Type), "*")
+			owner := pkg + "." + spec.Name.Name
+			out[cmp.Or(moved[owner], owner)+"."+name] = currentType(pkg, strings.TrimPrefix(types.ExprString(f.Type), "*"))
 		}
 	}
 }
