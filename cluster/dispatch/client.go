@@ -97,6 +97,9 @@ func (c *Client) Assignments(node string) []stack.Assignment {
 // View returns the last known view of the cluster.
 func (c *Client) View() View { return c.replica.readView() }
 
+// Index returns the index of the state that the view and the tasks include.
+func (c *Client) Index() uint64 { return c.replica.readIndex() }
+
 // Directory returns the directory of a network by name, or of the published
 // ports (""); nil if it is unknown. The pointer changes only with the content.
 func (c *Client) Directory(topic string) *stack.Directory { return c.replica.readDirectory(topic) }

@@ -134,6 +134,12 @@ func (r *replica) readAssignments() []stack.Assignment {
 	return slices.Clone(r.assignments)
 }
 
+func (r *replica) readIndex() uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.index
+}
+
 func (r *replica) readView() View {
 	r.mu.Lock()
 	defer r.mu.Unlock()

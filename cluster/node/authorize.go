@@ -30,7 +30,7 @@ func (ms *membership) authorize(p identity.Peer, proto string) error {
 
 // roleOf looks up a peer's role in the node list.
 func (ms *membership) roleOf(p identity.Peer) (stack.Role, bool) {
-	if m := ms.currentManager(); m != nil && m.Known() {
+	if m := ms.upToDateManager(); m != nil {
 		return m.RoleOf(p.Node)
 	}
 	c := ms.dispatchClient()

@@ -104,7 +104,7 @@ var ErrWorker = fmt.Errorf("this node is a worker: %w", cluster.ErrNotLeader)
 // MayAsk reports whether node may forward API requests to this one.
 func (n *Node) MayAsk(node string) bool {
 	ms := n.current()
-	if m := ms.currentManager(); m != nil && m.Known() {
+	if m := ms.upToDateManager(); m != nil {
 		return m.MayAsk(node)
 	}
 	v := ms.client.View()

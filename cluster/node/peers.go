@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 
+	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -60,9 +61,23 @@ func (ms *membership) Others(node string) (out []string) {
 	return out
 }
 
+// upToDateManager returns this node's manager, or nil if there is none or the view has
+// the newer node list. A manager that replays the log passes through old node lists,
+// which may even lack the leader.
+func (ms *membership) upToDateManager() *cluster.Manager {
+	m := ms.currentManager()
+	if m == nil || !m.Known() {
+		return nil
+	}
+	if c := ms.dispatchClient(); c != nil && !m.Leading() && m.Index() < c.Index() {
+		return nil
+	}
+	return m
+}
+
 // peers returns all other known nodes.
 func (ms *membership) peers() []stack.Peer {
-	if m := ms.currentManager(); m != nil && m.Known() {
+	if m := ms.upToDateManager(); m != nil {
 		return m.Peers()
 	}
 	c := ms.dispatchClient()
