@@ -26,12 +26,13 @@ import (
 // excused are keys, or types with all their fields, that may go or differ, with
 // the reason. Whatever else has gone is a promise that was broken.
 var excused = map[string]string{
-	"stack/compose.Variable":    "no command printed it and nothing stored it",
-	"volumes/backup.Check":      "it was never encoded; the API sent api.BackupCheck",
-	"POST /secrets/{rest...}":   "it refused them all; what there is has requests of its own",
-	"DELETE /secrets/{rest...}": "likewise",
-	"POST /configs/{rest...}":   "likewise",
-	"DELETE /configs/{rest...}": "likewise",
+	"stack/compose.Variable":     "no command printed it and nothing stored it",
+	"volumes/backup.Check":       "it was never encoded; the API sent api.BackupCheck",
+	"cluster/dispatch.spec.data": "it holds the same JSON, decoded at once; see TestANodeUnderstandsAReleasedLeader",
+	"POST /secrets/{rest...}":    "it refused them all; what there is has requests of its own",
+	"DELETE /secrets/{rest...}":  "likewise",
+	"POST /configs/{rest...}":    "likewise",
+	"DELETE /configs/{rest...}":  "likewise",
 }
 
 // What a released commit offers is still there: commands and flags, requests,
@@ -167,7 +168,7 @@ func members(out map[string]string, pkg string, spec *ast.TypeSpec) {
 		}
 		if name != "" {
 			owner := pkg + "." + spec.Name.Name
-			out[cmp.Or(moved[owner], owner)+"."+name] = currentType(pkg, strings.TrimPrefix(types.ExprString(f.Type), "*"))
+			out[cmp.Or(moved[owner], owner)+"."+name] = currentType(pkg, strings.ReplaceAll(types.ExprString(f.Type), "*", ""))
 		}
 	}
 }
