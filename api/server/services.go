@@ -1,6 +1,8 @@
 package server
 
 import (
+	"cmp"
+	"context"
 	"crypto/sha256"
 	"math/big"
 	"net/http"
@@ -176,7 +178,7 @@ func (s *server) listTasks(w http.ResponseWriter, r *http.Request, m Manager) er
 			return invalid("invalid desired-state filter: '%s'", want)
 		}
 	}
-	out, down := []swarm.Task{}, s.downNodes()
+	out, down := []swarm.Task{}, s.downNodes(r.Context(), m)
 	for _, st := range m.Stacks() {
 		for i := range st.Tasks {
 			t := toTask(&st, &st.Tasks[i], down)
@@ -197,7 +199,7 @@ func (s *server) getTask(w http.ResponseWriter, r *http.Request, m Manager) erro
 	for _, st := range m.Stacks() {
 		for i := range st.Tasks {
 			if st.Tasks[i].ID == ref {
-				return ok(w, toTask(&st, &st.Tasks[i], s.downNodes()))
+				return ok(w, toTask(&st, &st.Tasks[i], s.downNodes(r.Context(), m)))
 			}
 		}
 	}
@@ -210,31 +212,43 @@ var taskStates = map[stack.TaskState]swarm.TaskState{
 	stack.TaskCompleted: swarm.TaskStateComplete, stack.TaskFailed: swarm.TaskStateFailed, stack.TaskRemoved: swarm.TaskStateShutdown,
 }
 
-// downNodes are the hostnames of the nodes that are down, by ID.
-func (s *server) downNodes() map[string]string {
+// outage describes a node that is down.
+type outage struct {
+	hostname string
+	since    time.Time // zero until the managers have recorded it
+}
+
+// downNodes returns the nodes that are down, by ID.
+func (s *server) downNodes(ctx context.Context, m Manager) map[string]outage {
 	if s.Cluster == nil {
 		return nil
 	}
-	out := map[string]string{}
+	out := map[string]outage{}
 	for _, p := range s.Cluster.Peers() {
-		if p.Down {
-			out[p.ID] = first(p.Hostname, p.ID)
+		if !p.Down {
+			continue
 		}
+		o := outage{hostname: cmp.Or(p.Hostname, p.ID)}
+		if n, err := m.Node(ctx, p.ID); err == nil && n.Down && n.Since != 0 {
+			o.since = time.Unix(0, n.Since).UTC()
+		}
+		out[p.ID] = o
 	}
 	return out
 }
 
-// orphan says of a task on a node that is down what is known: that it was there.
-func orphan(out *swarm.Task, hostname string) {
+// orphan marks a task as orphaned since its node went down.
+func orphan(out *swarm.Task, node outage) {
 	switch out.Status.State {
 	case swarm.TaskStateComplete, swarm.TaskStateFailed, swarm.TaskStateShutdown:
 		return // it had ended before
 	}
-	out.Status.State, out.Status.Err = swarm.TaskStateOrphaned, "node "+hostname+" is down"
+	out.Status.State, out.Status.Err = swarm.TaskStateOrphaned, "node "+node.hostname+" is down"
+	out.Status.Timestamp = cmp.Or(node.since, out.Status.Timestamp)
 }
 
-// toTask is a task as Docker shows it; down has the hostnames of the nodes that are down.
-func toTask(st *stack.Status, t *stack.Task, down map[string]string) swarm.Task {
+// toTask is a task as Docker shows it; down has the nodes that are down.
+func toTask(st *stack.Status, t *stack.Task, down map[string]outage) swarm.Task {
 	spec := st.Stack.Services[t.Service]
 	out := swarm.Task{
 		ID: t.ID, Meta: meta(t.Version, t.Created, t.Status.Time.UnixNano()), ServiceID: serviceID(st.Stack.Name, t.Service), Slot: t.Slot, NodeID: t.Node,
@@ -249,8 +263,8 @@ func toTask(st *stack.Status, t *stack.Task, down map[string]string) swarm.Task 
 	case stack.TaskFailed, stack.TaskPending:
 		out.Status.Err = t.Status.Message
 	}
-	if host, gone := down[t.Node]; gone {
-		orphan(&out, host)
+	if node, gone := down[t.Node]; gone {
+		orphan(&out, node)
 	}
 	switch t.Desired {
 	case stack.DesiredCreate:

@@ -181,6 +181,7 @@ func TestStackAPIOnAWorker(t *testing.T) {
 		}
 		s.curl("events", curlCut, "--worker-requests")
 	})
+	c.Step("a task is orphaned since its node went down", func() { newStackAPI(c, manager).orphansTasksOf(other) })
 }
 
 var errSeenEnough = errors.New("seen enough")
@@ -237,4 +238,18 @@ func (s *stackAPI) followsAcrossRestartOf(h *netlab.Host) {
 	if !errors.Is(err, errSeenEnough) {
 		s.Errorf("%v; restarted at %v", err, back)
 	}
+}
+
+func (s *stackAPI) orphansTasksOf(h *netlab.Host) {
+	killed := time.Now()
+	h.Kill()
+	netlab.Eventually(s, 20*time.Second, "its task is orphaned", func() error {
+		tasks, err := s.client.Tasks(s.Context(), nil, client.Reading{})
+		for _, t := range tasks {
+			if t.Status.State == "orphaned" && t.Status.Timestamp.After(killed) {
+				return nil
+			}
+		}
+		return errors.Join(err, fmt.Errorf("tasks: %+v", tasks))
+	})
 }
