@@ -62,11 +62,11 @@ func (m *Manager) EnterNetwork(ctx context.Context, e stack.Endpoint) (stack.End
 // address.
 func (m *Manager) allocateEndpoint(ctx context.Context, snap *state.Snapshot, e stack.Endpoint) (stack.Endpoint, error) {
 	m.addresses.Follow(m.store)
-	m.addresses.Leave(e.ID, e.Network)
-	got, err := m.addresses.Take(e.ID, "", []stack.TaskAddress{{Network: e.Network, IPv4: e.IPv4, IPv6: e.IPv6}})
+	m.addresses.ReleaseNetwork(e.ID, e.Network)
+	got, err := m.addresses.Allocate(e.ID, "", []stack.TaskAddress{{Network: e.Network, IPv4: e.IPv4, IPv6: e.IPv6}})
 	if err != nil {
 		m.restoreAddresses(snap.Endpoint(e.ID, e.Network))
-		if taken := (*address.Taken)(nil); errors.As(err, &taken) {
+		if taken := (*address.InUseError)(nil); errors.As(err, &taken) {
 			return e, fmt.Errorf("network %s: address %s is taken by %s: %w", taken.Network, taken.Addr, holder(snap, taken.Holder), runtime.ErrConflict)
 		}
 		if errors.Is(err, address.ErrExhausted) {
@@ -92,7 +92,7 @@ func (m *Manager) restoreAddresses(old *state.Endpoint) {
 	if old == nil {
 		return
 	}
-	if _, err := m.addresses.Take(old.ID, "", []stack.TaskAddress{{Network: old.Network, IPv4: old.IPv4, IPv6: old.IPv6}}); err != nil {
+	if _, err := m.addresses.Allocate(old.ID, "", []stack.TaskAddress{{Network: old.Network, IPv4: old.IPv4, IPv6: old.IPv6}}); err != nil {
 		m.addresses.Reset() // rebuild from the stored records
 	}
 }

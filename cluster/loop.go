@@ -44,15 +44,15 @@ func (m *Manager) inventoryChanged() <-chan struct{} {
 	return m.cfg.Inventory.Changed()
 }
 
-func (m *Manager) loopConfig(books *address.Books) loop.Config {
+func (m *Manager) loopConfig(allocator *address.Allocator) loop.Config {
 	return loop.Config{
 		Store: m.store, Propose: m.write.Propose, NewID: newID, Inventory: m.cfg.Inventory, LeaseEnded: m.leaseEnded, DrainGrace: m.cfg.DrainGrace,
-		Books: books,
+		Allocator: allocator,
 	}
 }
 
 // openAddresses starts a new address allocator for this term.
-func (m *Manager) openAddresses() *address.Books {
+func (m *Manager) openAddresses() *address.Allocator {
 	m.write.lockLocal()
 	defer m.write.Unlock()
 	m.addresses = address.New()

@@ -34,7 +34,7 @@ type Manager struct {
 	images    revisionImages
 
 	write     *writer
-	addresses *address.Books // guarded by write; nil unless this manager leads
+	addresses *address.Allocator // guarded by write; nil unless this manager leads
 }
 
 // Open opens or bootstraps the replicated state. It returns after the log is replayed,

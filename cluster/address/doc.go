@@ -1,15 +1,15 @@
-// Package address keeps the leader's books of addresses: who has which in the
-// networks that span nodes, tasks and plain containers in their subnets,
-// services in their ranges of virtual addresses.
+// Package address is the leader's allocator for networks that span nodes. Tasks
+// and standalone containers get addresses from a network's subnets. Services get
+// virtual addresses and dynamic host ports.
 //
-// Invariant: the books say what the records in the state say, and beside it only
-// what their owner has taken for a command that is under way. They can be lost
-// at any time: Follow makes them anew from the state.
+// Invariant: the Allocator holds exactly the allocations in the state, plus those
+// of a command in progress. It can be discarded at any time, because Follow
+// rebuilds it from the state.
 //
-//	state --Since--> Follow --> Books --Take--> addresses for a record
-//	   ^                                             |
-//	   `----------------- a command -----------------'
+//	state --feed--> Follow --> Allocator --Allocate--> addresses for a record
+//	   ^                                                   |
+//	   `-------------------- a command --------------------'
 //
-// Pure: no clock, no randomness. What was freed last is used again last, which
-// is remembered by these books alone.
+// The package uses no clock and no randomness. The most recently freed address is
+// reused last; that order is not stored in the state.
 package address

@@ -7,14 +7,14 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// What host ports that nobody names are chosen from, as in Swarm and Kubernetes:
-// below what kernels give to outgoing connections.
+// The range of dynamic host ports, as in Swarm and Kubernetes. It lies below the
+// kernel's ephemeral ports.
 const (
 	FirstPort = 30000
 	LastPort  = 32767
 )
 
-// port is one host port of all nodes.
+// port is a host port, across all nodes.
 type port struct {
 	number uint16
 	proto  string
@@ -22,16 +22,16 @@ type port struct {
 
 func portOf(number uint16, p stack.Port) port { return port{number, cmp.Or(p.Protocol, "tcp")} }
 
-// claim makes these the ports of a service: those that its spec names, of any
-// mode, and those that were chosen.
-func (b *Books) claim(service string, spec *stack.Service, chosen []uint16) {
-	for _, p := range b.claimed[service] {
-		delete(b.ports[p], service)
-		if len(b.ports[p]) == 0 {
-			delete(b.ports, p)
+// claim replaces a service's host ports with the static ones in spec, of any mode, and
+// the dynamic ones in chosen.
+func (al *Allocator) claim(service string, spec *stack.Service, chosen []uint16) {
+	for _, p := range al.claimed[service] {
+		delete(al.ports[p], service)
+		if len(al.ports[p]) == 0 {
+			delete(al.ports, p)
 		}
 	}
-	delete(b.claimed, service)
+	delete(al.claimed, service)
 	if spec == nil || !spec.Container.OwnNetworks() {
 		return
 	}
@@ -49,19 +49,19 @@ func (b *Books) claim(service string, spec *stack.Service, chosen []uint16) {
 		}
 	}
 	for _, p := range list {
-		if b.ports[p] == nil {
-			b.ports[p] = map[string]bool{}
+		if al.ports[p] == nil {
+			al.ports[p] = map[string]bool{}
 		}
-		b.ports[p][service] = true
+		al.ports[p][service] = true
 	}
 	if len(list) > 0 {
-		b.claimed[service] = list
+		al.claimed[service] = list
 	}
 }
 
-// TakePorts chooses the host ports of a service's ingress ports that name none,
-// or a range, in their order: those it has, as far as they still do, or free ones.
-func (b *Books) TakePorts(service string, spec *stack.Service, has []uint16) ([]uint16, error) {
+// AllocatePorts returns a host port for each ingress port that specifies a range or no
+// host port, in order. It keeps the ports in has that are still valid.
+func (al *Allocator) AllocatePorts(service string, spec *stack.Service, has []uint16) ([]uint16, error) {
 	var out []uint16
 	mine := map[port]bool{}
 	for _, p := range spec.IngressPorts() {
@@ -74,7 +74,7 @@ func (b *Books) TakePorts(service string, spec *stack.Service, has []uint16) ([]
 		}
 		free := func(n uint16) bool {
 			k := portOf(n, p)
-			others := b.ports[k]
+			others := al.ports[k]
 			return n >= first && n <= last && !mine[k] && (len(others) == 0 || len(others) == 1 && others[service] && !named(spec, k))
 		}
 		var got uint16
@@ -93,11 +93,11 @@ func (b *Books) TakePorts(service string, spec *stack.Service, has []uint16) ([]
 		mine[portOf(got, p)] = true
 		out = append(out, got)
 	}
-	b.claim(service, spec, out)
+	al.claim(service, spec, out)
 	return out, nil
 }
 
-// named reports whether a spec names a port itself.
+// named reports whether spec requests k as a static port.
 func named(spec *stack.Service, k port) bool {
 	for _, p := range spec.Container.Ports {
 		if !p.Dynamic() && portOf(p.HostPort, p) == k {

@@ -6,22 +6,22 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Usage is how much of a network's ranges is taken by tasks and containers that
-// have addresses in it, and by services. Ranges that are not right are left out.
+// Usage counts the addresses that tasks and containers (held) and services use in a
+// network's ranges. It returns nil if the ranges are invalid.
 func Usage(n stack.Network, held, services []stack.TaskAddress) (out []stack.RangeUsage) {
-	b := newBook(n)
-	if b.err != nil {
+	np := newNetworkPools(n)
+	if np.err != nil {
 		return nil
 	}
 	for _, u := range []struct {
-		s   space
-		has []stack.TaskAddress
-	}{{hosts, held}, {virtual, services}} {
+		kind poolKind
+		has  []stack.TaskAddress
+	}{{hostPool, held}, {virtualPool, services}} {
 		for _, v6 := range []bool{false, true} {
-			if !b.of(u.s).Has(v6) {
+			if !np.pool(u.kind).Has(v6) {
 				continue
 			}
-			use := stack.RangeUsage{Virtual: u.s == virtual, IPv6: v6, Total: b.of(u.s).Room(v6)}
+			use := stack.RangeUsage{Virtual: u.kind == virtualPool, IPv6: v6, Total: np.pool(u.kind).Room(v6)}
 			for _, a := range u.has {
 				if _, err := netip.ParseAddr(family(a, v6)); err == nil && a.Network == n.Name {
 					use.Taken++

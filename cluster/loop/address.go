@@ -21,9 +21,9 @@ func (p *placer) addresses(t *stack.Task) error {
 	if len(want) == 0 {
 		return nil
 	}
-	books := p.view.books
-	got, err := books.Take(t.ID, t.Key(), want)
-	for taken := (*address.Taken)(nil); errors.As(err, &taken); got, err = books.Take(t.ID, t.Key(), want) {
+	allocator := p.view.allocator
+	got, err := allocator.Allocate(t.ID, t.Key(), want)
+	for taken := (*address.InUseError)(nil); errors.As(err, &taken); got, err = allocator.Allocate(t.ID, t.Key(), want) {
 		if !p.yields(taken, t) {
 			return fmt.Errorf("network %s: address %s is taken by %s", taken.Network, taken.Addr, p.holder(taken.Holder))
 		}
@@ -41,7 +41,7 @@ func (p *placer) wanted(spec *stack.Service) []stack.TaskAddress {
 	names := p.view.snap.Attached(p.stack.Name, spec)
 	want := make([]stack.TaskAddress, 0, len(names))
 	for i, a := range spec.Container.Networks {
-		if p.view.books.Spans(names[i]) {
+		if p.view.allocator.Spans(names[i]) {
 			want = append(want, stack.TaskAddress{Network: names[i], IPv4: a.IPv4, IPv6: a.IPv6})
 		}
 	}
@@ -50,7 +50,7 @@ func (p *placer) wanted(spec *stack.Service) []stack.TaskAddress {
 
 // yields takes an address from a task of the same service whose node is down:
 // it was there, and who comes in its place is called by the same address.
-func (p *placer) yields(taken *address.Taken, t *stack.Task) bool {
+func (p *placer) yields(taken *address.InUseError, t *stack.Task) bool {
 	old := p.latest(taken.Holder)
 	if old == nil || old.Stack != t.Stack || old.Service != t.Service || old.ID != t.Replaces && old.Desired != stack.DesiredRemove {
 		return false
@@ -58,7 +58,7 @@ func (p *placer) yields(taken *address.Taken, t *stack.Task) bool {
 	if n := p.view.byID[old.Node]; n != nil && !n.Down {
 		return false
 	}
-	keep := p.view.books.Move(old.ID, taken)
+	keep := p.view.allocator.Revoke(old.ID, taken)
 	c := *old
 	c.Addresses = keep
 	if d := p.decided(old.ID); d != nil { // stored before or after this one
@@ -115,7 +115,7 @@ func (p *placer) give(services []*state.Service) (changes []state.Change) {
 			continue
 		}
 		key := state.ServiceKey(sv.Stack, sv.Name)
-		got, err := p.view.books.TakeVirtual(key, p.virtualNetworks(sv))
+		got, err := p.view.allocator.AllocateVirtual(key, p.virtualNetworks(sv))
 		if err != nil {
 			p.given[sv.Name] = fmt.Errorf("service %s: %w", sv.Name, err)
 		}
@@ -137,7 +137,7 @@ func (p *placer) ports(key string, sv *state.Service) ([]uint16, error) {
 	if c := p.view.snap.Cluster(); c == nil || !c.Open || len(sv.Spec.Container.Ports) == 0 && len(sv.Ports) == 0 {
 		return sv.Ports, nil
 	}
-	return p.view.books.TakePorts(key, &sv.Spec, sv.Ports)
+	return p.view.allocator.AllocatePorts(key, &sv.Spec, sv.Ports)
 }
 
 // virtualNetworks are those in which a service has virtual addresses: of its

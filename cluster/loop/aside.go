@@ -31,7 +31,7 @@ func (l *Loop) guard(ctx context.Context, name string, now time.Time, b *batch) 
 
 // beginAnew forgets what was derived from the state: the next round looks at every stack.
 func (l *Loop) beginAnew() {
-	l.view.books.Reset()
+	l.view.allocator.Reset()
 	l.view.index = 0
 	l.view.snap = nil
 }

@@ -71,7 +71,7 @@ func (b *batch) task(p *placer, c *taskChange) {
 		return
 	}
 	t, binds, changed := p.task(c.change)
-	b.add(p.yielded...) // also when the task itself stays as it was: the books say so already
+	b.add(p.yielded...) // also when the task itself stays as it was: the allocator has already revoked them
 	p.yielded = nil
 	if !changed {
 		return

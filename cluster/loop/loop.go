@@ -20,7 +20,7 @@ type Config struct {
 	Inventory  Inventory                                                         // nil: nothing is known of what nodes have
 	LeaseEnded func(node string) bool                                            // nil: as reconcile.Input
 	DrainGrace time.Duration                                                     // as reconcile.Input
-	Books      *address.Books                                                    // nil: the loop's own
+	Allocator  *address.Allocator                                                // nil: the loop's own
 }
 
 // Inventory tells what nodes have.
@@ -64,10 +64,10 @@ func (l *Loop) Stats() Stats { return l.stats }
 
 // New starts from nothing but the store.
 func New(cfg Config) *Loop {
-	if cfg.Books == nil {
-		cfg.Books = address.New()
+	if cfg.Allocator == nil {
+		cfg.Allocator = address.New()
 	}
-	return &Loop{cfg: cfg, view: view{books: cfg.Books}, due: newQueue(), pending: map[string]bool{}, global: map[string]bool{}, aside: map[string]uint64{}}
+	return &Loop{cfg: cfg, view: view{allocator: cfg.Allocator}, due: newQueue(), pending: map[string]bool{}, global: map[string]bool{}, aside: map[string]uint64{}}
 }
 
 // What one round and one command are bounded by. A command is one entry of the

@@ -14,17 +14,17 @@ import (
 // view is what decisions are made from: a snapshot, and beside it what is kept
 // from round to round because making it anew costs as much as the cluster is large.
 type view struct {
-	snap    *state.Snapshot // nil: nothing was followed yet
-	index   uint64          // up to which the feed was followed
-	cluster *schedule.Cluster
-	nodes   []*stack.Node // all, by ID
-	byID    map[string]*stack.Node
-	specs   map[[2]string]map[uint64]*specRecord // by stack and service, and version
-	filters filters
-	books   *address.Books
-	have    map[string]map[string]bool // volumes that nodes are known to have: node IDs by name
-	seen    map[string]inventoryOf     // by node
-	asked   time.Time                  // when inventories were last asked for
+	snap      *state.Snapshot // nil: nothing was followed yet
+	index     uint64          // up to which the feed was followed
+	cluster   *schedule.Cluster
+	nodes     []*stack.Node // all, by ID
+	byID      map[string]*stack.Node
+	specs     map[[2]string]map[uint64]*specRecord // by stack and service, and version
+	filters   filters
+	allocator *address.Allocator
+	have      map[string]map[string]bool // volumes that nodes are known to have: node IDs by name
+	seen      map[string]inventoryOf     // by node
+	asked     time.Time                  // when inventories were last asked for
 
 	inventoryChanged <-chan struct{} // closed: nodes have something else since; nil: not all were asked
 	news             bool            // what nodes have was learnt while placing: who waits has not been told yet
@@ -55,7 +55,7 @@ func (v *view) follow(store *state.Store) (touches, bool) {
 	old := v.snap
 	v.snap = store.Snapshot() // has at least what the feed told of
 	v.index = now
-	v.books.Follow(store)
+	v.allocator.Follow(store)
 	if !known || old == nil {
 		v.rebuild()
 		return touches{}, false

@@ -246,14 +246,14 @@ func (c *checker) sameEverywhere() error {
 	if !bytes.Equal(a.Bytes(), b.Bytes()) {
 		return fmt.Errorf("two managers differ: %d and %d bytes", a.Len(), b.Len())
 	}
-	at, books := c.index, c.Books
-	books.Follow(c.Store)
+	at, allocator := c.index, c.Allocator
+	allocator.Follow(c.Store)
 	c.Elect()
 	if err := c.Decide(); err != nil {
 		return err
 	}
-	if old, fresh := books.String(), c.Books.String(); old != fresh {
-		return fmt.Errorf("a new leader's books of addresses:\n%s\nthe old one's:\n%s", fresh, old)
+	if old, fresh := allocator.String(), c.Allocator.String(); old != fresh {
+		return fmt.Errorf("a new leader's allocations:\n%s\nthe old one's:\n%s", fresh, old)
 	}
 	if c.index != at {
 		return fmt.Errorf("a new leader of a settled cluster stored %d commands", c.index-at)

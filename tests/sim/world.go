@@ -18,11 +18,11 @@ import (
 // World is a cluster: one leader and its state, and agents. Time stands still
 // but between steps.
 type World struct {
-	Store  *state.Store
-	Loop   *loop.Loop
-	Books  *address.Books // of Loop
-	Now    time.Time
-	Agents map[string]*Agent
+	Store     *state.Store
+	Loop      *loop.Loop
+	Allocator *address.Allocator // of Loop
+	Now       time.Time
+	Agents    map[string]*Agent
 
 	// Refuse fails a proposal of the loop, before or after it is applied; nil: none.
 	Refuse func() (before, after error)
@@ -65,8 +65,8 @@ func NewWorld(seed uint64) *World {
 
 // Elect gives the cluster a leader that knows nothing but the state.
 func (w *World) Elect() {
-	w.Books = address.New()
-	w.Loop = loop.New(loop.Config{Store: w.Store, Propose: w.decided, NewID: w.newID, LeaseEnded: w.leaseEnded, Books: w.Books})
+	w.Allocator = address.New()
+	w.Loop = loop.New(loop.Config{Store: w.Store, Propose: w.decided, NewID: w.newID, LeaseEnded: w.leaseEnded, Allocator: w.Allocator})
 	w.wake = w.Now
 }
 
