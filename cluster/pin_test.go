@@ -135,7 +135,7 @@ func TestPinsOfADeployment(t *testing.T) {
 	}
 }
 
-// Logins are sealed, renewed by each deployment, and told to the nodes of tasks that need them.
+// Logins are sealed, renewed by each deployment, and sent to the nodes of tasks that need them.
 func TestLoginsOfADeployment(t *testing.T) {
 	m, dir := pinWorld(t, nil, nil)
 	a, b := svc("a", "one.example/a:1", 1), svc("b", "two.example/b:1", 1)
@@ -185,7 +185,7 @@ func TestLoginsOfADeployment(t *testing.T) {
 	if m.Index() != before {
 		t.Error("the same logins were written again")
 	}
-	// No word of them on disk or in what is told about the stack.
+	// They appear neither on disk nor in the stack's description.
 	st, err := m.Stack("shop")
 	if err != nil || strings.Contains(fmt.Sprintf("%+v", st), "hunter2") {
 		t.Errorf("told, %v", err)

@@ -26,7 +26,7 @@ type Node struct {
 	Memory       int64             `json:"memory,omitempty"`       // bytes; 0: not known
 	Generic      map[string]int64  `json:"generic,omitempty"`      // generic resources by kind
 	Created      int64             `json:"created,omitempty"`      // Unix nanoseconds
-	Format       int               `json:"format,omitempty"`       // of the replicated state, that its program knows; 0: 1. Told, never stored
+	Format       int               `json:"format,omitempty"`       // the state format that its build supports; 0 means 1. Reported, never stored
 
 	Number   int      `json:"number,omitempty"`   // small, of this node alone; chosen by the managers
 	DataAddr string   `json:"dataAddr,omitempty"` // IP address for traffic between containers; "": that of Addr

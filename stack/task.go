@@ -68,19 +68,19 @@ type Task struct {
 
 	Replaces string   `json:"replaces,omitempty"` // ID of the task of the same slot that goes when this one serves (start-first), or whose node is lost
 	Serving  int64    `json:"serving,omitempty"`  // since when the managers have seen it run, and healthy: noted while they wait for that. Unix nanoseconds
-	Draining int64    `json:"draining,omitempty"` // since when it is to get no new requests, before it is told to go. Unix nanoseconds
+	Draining int64    `json:"draining,omitempty"` // since when it is to get no new requests, before it is marked for removal. Unix nanoseconds
 	Retry    int64    `json:"retry,omitempty"`    // it has failed, and is replaced at this time unless it recovers. Unix nanoseconds
-	End      *TaskEnd `json:"end,omitempty"`      // with DesiredRemove: how it stood when it was told to go. Never changed in place
+	End      *TaskEnd `json:"end,omitempty"`      // with DesiredRemove: how it stood when it was marked for removal. Never changed in place
 }
 
-// TaskEnd is how a task stood when the managers told it to go.
+// TaskEnd is how a task stood when the managers marked it for removal.
 type TaskEnd struct {
 	State      TaskState `json:"state"`                // that it had: TaskFailed, TaskCompleted, TaskRunning, ...
 	Message    string    `json:"message,omitempty"`    // of its status
 	ExitCode   int       `json:"exitCode,omitempty"`   // of its status
 	Restarts   int       `json:"restarts,omitempty"`   // in place, by the restart policy
 	NotStarted bool      `json:"notStarted,omitempty"` // of its status: its node could not start it
-	Lost       bool      `json:"lost,omitempty"`       // its node was down: it was told to go without having got no new requests for a while
+	Lost       bool      `json:"lost,omitempty"`       // its node was down, so it was marked for removal without draining
 	Why        string    `json:"why"`                  // it had to go: "updated", "scaled down", "node n3 is down", "failed"
 	Time       int64     `json:"time"`                 // by the managers' clock, Unix nanoseconds
 }

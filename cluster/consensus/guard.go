@@ -132,7 +132,7 @@ func (g *guard) DeleteRange(from, to uint64) error {
 		if err == nil || from <= first || !g.pause() {
 			return err
 		}
-		_ = g.result(err) // told once
+		_ = g.result(err) // reported once
 	}
 }
 

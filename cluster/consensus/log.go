@@ -83,7 +83,7 @@ func (l *Log) LeaderChanged() <-chan struct{} {
 	return l.changed
 }
 
-// watch turns raft's notices into LeaderChanged until Close.
+// watch turns raft's notifications into LeaderChanged until Close.
 func (l *Log) watch() {
 	notices := make(chan raft.Observation, 1) // a full channel means that a look is due anyway
 	o := raft.NewObserver(notices, false, func(o *raft.Observation) bool {

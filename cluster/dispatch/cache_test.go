@@ -14,7 +14,7 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// kept makes a file with two tasks, one of which has a secret.
+// kept writes a cache file with two tasks, one of which has a secret.
 func kept(t *testing.T) (path string, want []stack.Assignment) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "assignments.json")
@@ -48,7 +48,7 @@ func TestTheTasksAreKeptForAStartWithoutManagers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, s := range []string{"hush-hush", "open-sesame", "aHVzaC1odXNo", "Z29zc2lwLWtleQ"} { // plain, and as JSON has bytes
+	for _, s := range []string{"hush-hush", "open-sesame", "aHVzaC1odXNo", "Z29zc2lwLWtleQ"} { // plain and base64
 		if bytes.Contains(data, []byte(s)) {
 			t.Errorf("%q stands in the file", s)
 		}
@@ -78,7 +78,7 @@ func TestTheTasksAreKeptForAStartWithoutManagers(t *testing.T) {
 	core.place("n1", a)
 	w.lead("m1", core)
 	next := w.client("n1", func(cfg *ClientConfig) { cfg.Cache = path })
-	<-next.Ready() // nobody acts on what is kept when there is a leader
+	<-next.Ready() // the cache is not used while a leader is reachable
 	if list := next.Assignments("n1"); len(list) != 1 || string(list[0].Secrets["key"]) != "hush-hush" {
 		t.Errorf("the first that counts is %+v, want t1 alone, with its secret", list)
 	}
@@ -120,7 +120,7 @@ func TestAFileThatCannotBeUsedIsAsGoodAsNone(t *testing.T) {
 	}
 }
 
-// TestWhatIsKnownAtTheEndIsKept, however soon after it was sent the end comes.
+// The cache holds the last batch, even if the client stops right after receiving it.
 func TestWhatIsKnownAtTheEndIsKept(t *testing.T) {
 	for i := range 20 {
 		cfg := ClientConfig{Node: "n1", Cluster: "c1", Cache: filepath.Join(t.TempDir(), "f")}
@@ -136,7 +136,7 @@ func TestWhatIsKnownAtTheEndIsKept(t *testing.T) {
 	}
 }
 
-// TestAKilledWriteLeavesNothing for ever.
+// The temporary file of an interrupted write is cleaned up.
 func TestAKilledWriteLeavesNothing(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{".f.123", ".f.x", "g", ".g.1"} {

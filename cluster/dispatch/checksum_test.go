@@ -8,7 +8,7 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// TestEveryFieldCounts but the status, which the node writes.
+// The checksum covers every field except the status, which the node writes.
 func TestEveryFieldCounts(t *testing.T) {
 	base := taskSum(&taskValue{})
 	var item taskValue
@@ -42,14 +42,14 @@ func TestEveryFieldCounts(t *testing.T) {
 		t.Error("maps with other values have one sum")
 	}
 	again := taskValue{Secrets: map[string]string{"b": "2", "a": "1"}}
-	for range 20 { // maps are walked in another order each time
+	for range 20 { // map order differs each time
 		if taskSum(&a) != taskSum(&again) {
 			t.Fatal("equal maps have two sums")
 		}
 	}
 }
 
-// filled is a value that is not zero.
+// filled returns a non-zero value.
 func filled(t *testing.T, typ reflect.Type) reflect.Value {
 	v := reflect.New(typ).Elem()
 	switch typ.Kind() {

@@ -11,7 +11,7 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// fleet is what the large test has: containers in networks on nodes.
+// fleet is a large fixture of containers, spread over networks and nodes.
 type fleet struct {
 	core  *fakeCore
 	nodes int
@@ -55,7 +55,7 @@ func newFleet(nodes, networks, services, endpoints int) *fleet {
 
 func nodeName(n int) string { return fmt.Sprintf("node-%03d", n) }
 
-// call opens a session of each node and waits until all are updated.
+// call opens a session for each node and waits until all are up to date.
 func (c *fleet) call(t testing.TB) (r *leaderTerm, stop func()) {
 	r = idleTerm(t, c.core)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -72,7 +72,7 @@ func (c *fleet) call(t testing.TB) (r *leaderTerm, stop func()) {
 	return r, func() { cancel(); all.Wait() }
 }
 
-// readers of a network.
+// readers finds the subscribers of a network.
 func (c *fleet) readers(network string) (out []*fakePeer) {
 	for n, d := range c.peers {
 		for _, t := range c.core.topics[nodeName(n)] {
@@ -84,8 +84,7 @@ func (c *fleet) readers(network string) (out []*fakePeer) {
 	return out
 }
 
-// change makes one container ready or not, and waits until all readers of its
-// network know.
+// change sets one container's readiness and waits until all subscribers of its network have the delta.
 func (c *fleet) change(t testing.TB, r *leaderTerm, network string, i int) {
 	d := with(c.core.directories[network], i, func(e *stack.Endpoint) { e.Ready = !e.Ready })
 	c.core.setDirectory(network, d, stack.EndpointKey(d.Endpoints[i].ID))
@@ -97,8 +96,8 @@ func (c *fleet) change(t testing.TB, r *leaderTerm, network string, i int) {
 	}
 }
 
-// TestAChangeCostsWhatItsReadersGet among 5,000 containers of 1,000 services in
-// 200 networks on 100 nodes.
+// The cost of a change depends only on its subscribers. The cluster has 5,000
+// containers of 1,000 services in 200 networks on 100 nodes.
 func TestAChangeCostsWhatItsReadersGet(t *testing.T) {
 	c := newFleet(100, 200, 1000, 5000)
 	began := time.Now()
@@ -136,8 +135,8 @@ func TestAChangeCostsWhatItsReadersGet(t *testing.T) {
 	}
 }
 
-// BenchmarkDirectoryChange is one container's change, from the state to the
-// sessions of its network's nodes.
+// BenchmarkDirectoryChange measures sending one container's change from the state to
+// the sessions of its network's nodes.
 func BenchmarkDirectoryChange(b *testing.B) {
 	c := newFleet(100, 200, 1000, 5000)
 	r := idleTerm(b, c.core)
@@ -156,7 +155,7 @@ func BenchmarkDirectoryChange(b *testing.B) {
 	}
 }
 
-// BenchmarkDirectoryTaken is one container's change as a node takes it in.
+// BenchmarkDirectoryTaken measures applying one container's change on a node.
 func BenchmarkDirectoryTaken(b *testing.B) {
 	for _, size := range []int{25, 5000} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {

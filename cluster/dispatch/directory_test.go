@@ -11,7 +11,7 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// directory of so many containers of one service.
+// directory returns a directory with the given number of containers of one service.
 func directory(n int) *stack.Directory {
 	d := &stack.Directory{Services: []stack.ServiceAddress{{Service: "shop/web", IPv4: "10.9.0.1", Names: []string{"web"}}}}
 	for i := range n {
@@ -23,7 +23,7 @@ func directory(n int) *stack.Directory {
 	return d
 }
 
-// with is the directory with one container changed.
+// with returns the directory with one container changed.
 func with(d *stack.Directory, i int, change func(*stack.Endpoint)) *stack.Directory {
 	out := *d
 	out.Endpoints = append([]stack.Endpoint(nil), d.Endpoints...)
@@ -31,8 +31,7 @@ func with(d *stack.Directory, i int, change func(*stack.Endpoint)) *stack.Direct
 	return &out
 }
 
-// TestDirectoriesFollowTheState of the networks that a node has something in, on
-// a node that leads and on one that does not.
+// Both the leader's node and a remote node keep the directories of their networks current.
 func TestDirectoriesFollowTheState(t *testing.T) {
 	for _, leads := range []bool{false, true} {
 		t.Run(map[bool]string{true: "leader", false: "worker"}[leads], func(t *testing.T) {
@@ -69,7 +68,7 @@ func TestDirectoriesFollowTheState(t *testing.T) {
 			core.subscribe("n1", "", "other", "shop_front")
 			eventually(t, "another network's directory is there", same("other", directory(3)))
 			core.setView(View{Cluster: "c1"})
-			core.setDirectory("shop_front", d) // all of it may have changed, and has not
+			core.setDirectory("shop_front", d) // touches all keys but changes nothing
 			core.place("n1", task("x", &stack.Service{Name: "s"}, &stack.Stack{Name: "st"}))
 			eventually(t, "the task is there", func() bool { return ids(c) == "x" })
 			if c.Directory("shop_front") != shown {
@@ -89,8 +88,8 @@ func TestDirectoriesFollowTheState(t *testing.T) {
 	}
 }
 
-// TestDirectoriesOutliveTheLeader: a session with the next leader brings what has
-// changed in between, a restart without any shows what was known.
+// The next leader sends the changes that the node missed. A node that restarts without
+// a leader uses its cached directories.
 func TestDirectoriesOutliveTheLeader(t *testing.T) {
 	w, core := newWorld(t, "m1", "m2"), newCore()
 	d := directory(200)
@@ -124,7 +123,7 @@ func TestDirectoriesOutliveTheLeader(t *testing.T) {
 	}
 }
 
-// TestHalfAnUpdateIsNone: the leader goes while it sends a large directory.
+// A node discards a partial batch if the leader fails while sending a large directory.
 func TestHalfAnUpdateIsNone(t *testing.T) {
 	c, core := NewClient(ClientConfig{Node: "n"}), newCore()
 	core.setDirectory("shop_front", directory(20))
@@ -154,7 +153,7 @@ func TestHalfAnUpdateIsNone(t *testing.T) {
 	}
 }
 
-// TestAChangeIsSentToItsReadersOnly, within a fifth of a second.
+// A change reaches only its subscribers, within 200 ms.
 func TestAChangeIsSentToItsReadersOnly(t *testing.T) {
 	w, core := newWorld(t, "m1"), newCore()
 	d := directory(500)

@@ -117,7 +117,7 @@ func pick[T any](rt recordType[T], list []T, keys []string) (out []T) {
 	return out
 }
 
-// setDirectory makes a directory what it is to be, touching these keys; nil: all.
+// setDirectory replaces a directory and touches the keys, or all keys if they are nil.
 func (c *fakeCore) setDirectory(topic string, d *stack.Directory, keys ...string) uint64 {
 	return c.do(Touched{Topics: map[string][]string{topic: keys}}, func() { c.directories[topic] = d })
 }
@@ -200,7 +200,7 @@ func task(id string, svc *stack.Service, st *stack.Stack) stack.Assignment {
 	return stack.Assignment{Task: stack.Task{ID: id, Stack: st.Name, Service: svc.Name, Slot: 1, Desired: stack.DesiredRun, Created: 1}, Service: svc, Stack: st, Hash: "h"}
 }
 
-// fataler is a test of package testing or rapid.
+// fataler is implemented by the tests of packages testing and rapid.
 type fataler interface {
 	Helper()
 	Fatal(args ...any)
@@ -239,13 +239,13 @@ func holdsLease(c *Client) (bool, time.Time) {
 	return time.Now().Before(until), until
 }
 
-// named is a connection that says who is at its other end.
+// named is a connection that knows its peer's identity.
 type named struct {
 	net.Conn
 	node string
 }
 
-// world is managers and the ways to them.
+// world is a set of managers and a simulated network.
 type world struct {
 	t   *testing.T
 	log *slog.Logger
@@ -307,7 +307,7 @@ func (w *world) add(id string, terms func(int) Terms) *host {
 	return h
 }
 
-// elect makes a manager known as the leader; "": none is.
+// elect announces a manager as the leader. An empty name means that there is none.
 func (w *world) elect(id string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -362,7 +362,7 @@ func (w *world) dial(from string) func(context.Context, string) (net.Conn, error
 	}
 }
 
-// sever cuts a host off: connections break and none can be made.
+// sever partitions a host. Its connections break, and new ones fail.
 func (w *world) sever(id string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -375,7 +375,7 @@ func (w *world) sever(id string) {
 	}
 }
 
-// pair is a connection within the kernel: it has buffers, as a real one.
+// pair returns a socket pair, which has kernel buffers like a real connection.
 func pair() (net.Conn, net.Conn, error) {
 	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -419,7 +419,7 @@ func (w *world) client(id string, change func(*ClientConfig)) *Client {
 	return c
 }
 
-// testTimeout is longer than anything takes, also on a busy machine.
+// testTimeout is long enough for any step, even on a busy machine.
 const testTimeout = time.Minute
 
 // eventually waits until ok, woken by changes of any kind.
@@ -434,7 +434,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// ids of a client's tasks.
+// ids lists the IDs of a client's tasks.
 func ids(c *Client) string {
 	var out []string
 	for _, a := range c.Assignments(c.cfg.Node) {

@@ -13,8 +13,7 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// TestAReportOfNothingsCostsLittle: a message within the bound must not become
-// a hundred times as large in memory before it is refused.
+// A message within the size limit must not grow a hundredfold in memory before it is refused.
 func TestAReportOfNothingsCostsLittle(t *testing.T) {
 	data := append([]byte(`{"report":{"seq":1,"reports":[{}`), bytes.Repeat([]byte(",{}"), (maxMessage-100)/3)...)
 	data = append(data, "]}}"...)
@@ -31,7 +30,7 @@ func TestAReportOfNothingsCostsLittle(t *testing.T) {
 	}
 }
 
-// TestOneTaskIsReportedOnce: the last status counts, and only it is stored.
+// If a report lists a task several times, only the last status is stored.
 func TestOneTaskIsReportedOnce(t *testing.T) {
 	r := report{Seq: 1}
 	for i := range 4000 {
@@ -43,8 +42,7 @@ func TestOneTaskIsReportedOnce(t *testing.T) {
 	}
 }
 
-// TestStatusesThatCannotBe: what would not be the same after it was stored, or
-// could not be stored at all.
+// A status is invalid if it cannot be stored, or if storing would alter it.
 func TestStatusesThatCannotBe(t *testing.T) {
 	for what, s := range map[string]stack.TaskStatus{
 		"a year of five digits": {Time: time.Date(9999, 12, 31, 23, 0, 0, 0, time.FixedZone("", -23*3600))},
@@ -66,7 +64,7 @@ func TestStatusesThatCannotBe(t *testing.T) {
 	}
 }
 
-// TestHeartbeatsDoNotPileUp while the leadership cannot be verified.
+// Heartbeats do not accumulate while leadership cannot be verified.
 func TestHeartbeatsDoNotPileUp(t *testing.T) {
 	term, s := idleTerm(t, newCore()), &session{}
 	for i := range 10_000 {
@@ -77,15 +75,14 @@ func TestHeartbeatsDoNotPileUp(t *testing.T) {
 	}
 }
 
-// TestANodeThatDoesNotReadIsDisconnected: answers do not pile up for a node that reports
-// without end and takes no answer.
+// Answers do not accumulate for a node that keeps reporting and never reads.
 func TestANodeThatDoesNotReadIsDisconnected(t *testing.T) {
 	up, down := make(chan *fromClient), make(chan *fromServer)
 	s := newSession(idleTerm(t, newCore()), "n1", pipeEnd(t.Context(), down, up), remoteLimits)
 	ended := make(chan error)
 	go func() { ended <- s.run(t.Context(), &hello{}) }()
 	up <- &fromClient{Report: &report{Seq: 1}}
-	<-s.queued // it is stored, and its answer waits
+	<-s.queued // the report is stored and its answer is queued
 	up <- &fromClient{Report: &report{Seq: 2}}
 	if err := <-ended; err == nil {
 		t.Error("a report is accepted while the first one's answer was not sent")
@@ -100,8 +97,7 @@ func TestANodeThatDoesNotReadCannotHoldUpTheEndOfATerm(t *testing.T) {
 	term.end("")
 }
 
-// TestASilentCallEnds: a node that opens sessions and says nothing does not keep them,
-// and cannot have any number of them.
+// Sessions that never send a hello time out, and their number per node is limited.
 func TestASilentCallEnds(t *testing.T) {
 	w := newWorld(t, "m1")
 	w.hosts["m1"].server.helloTimeout = 300 * time.Millisecond
@@ -132,11 +128,10 @@ func TestASilentCallEnds(t *testing.T) {
 	if refused != 2*maxStreams {
 		t.Errorf("%d of %d calls at a time are refused", refused, 3*maxStreams)
 	}
-	w.raw(t.Context(), "n1", "m1", &hello{Protocol: protocol}) // and there is room again
+	w.raw(t.Context(), "n1", "m1", &hello{Protocol: protocol}) // a new session is accepted again
 }
 
-// TestDescriptionsAreStoredNowAndThen: each could be a command, and those that
-// are refused are not tried again.
+// Descriptions are rate-limited, because each may cost a command. Refused ones are not retried.
 func TestDescriptionsAreStoredNowAndThen(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, "m1")
@@ -162,7 +157,7 @@ func TestDescriptionsAreStoredNowAndThen(t *testing.T) {
 	if n := len(calls); n > 3 {
 		t.Errorf("%d more", n)
 	}
-	time.Sleep(remoteLimits.description + descriptionRetry) // that none comes is seen by waiting only
+	time.Sleep(remoteLimits.description + descriptionRetry) // only waiting can show that no retry comes
 	if n := len(calls); n > 0 {
 		t.Errorf("what was refused is tried again %d times", n)
 	}

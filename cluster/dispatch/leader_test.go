@@ -11,11 +11,10 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// quick are terms for tests that wait for ends of leases.
+// quick holds short timings for tests that wait for a lease to expire.
 func quick(int) Terms { return Terms{Beat: 50 * time.Millisecond, Lease: 400 * time.Millisecond} }
 
-// TestALeaderChangeTakesNobodyLong: the nodes that looked for a leader while
-// there was none find it when it is there, and are sent nothing twice.
+// Nodes find a new leader as soon as it is elected, and receive no record twice.
 func TestALeaderChangeTakesNobodyLong(t *testing.T) {
 	w := newWorld(t, "m1", "m2", "m3")
 	core := newCore()
@@ -44,7 +43,7 @@ func TestALeaderChangeTakesNobodyLong(t *testing.T) {
 		t.Error("what the node had was sent again")
 	}
 
-	// One that steps down says so.
+	// A leader that steps down notifies its nodes.
 	w.elect("m3")
 	w.lead("m3", core)
 	go w.hosts["m2"].server.term.Load().end("m3")
@@ -53,8 +52,8 @@ func TestALeaderChangeTakesNobodyLong(t *testing.T) {
 	t.Logf("over to m3 after %v", time.Since(since).Round(time.Millisecond))
 }
 
-// TestTheOthersHearOfADeadLeaderLater: until their election timeout they name
-// the dead leader to the nodes that have noticed. Those wait with them.
+// Followers name a dead leader until their election timeout. Nodes that already know it
+// is dead wait at those followers for the election.
 func TestTheOthersHearOfADeadLeaderLater(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, "m1", "m2", "m3")
@@ -65,7 +64,7 @@ func TestTheOthersHearOfADeadLeaderLater(t *testing.T) {
 	w.sever("m1")
 	stop()
 	eventually(t, "no session", func() bool { return c.Leader() == "" })
-	<-time.After(1200 * time.Millisecond) // in which m2 and m3 still say m1
+	<-time.After(1200 * time.Millisecond) // meanwhile m2 and m3 still name m1
 	w.lead("m2", core)
 	since := time.Now()
 	eventually(t, "a session with m2", func() bool { return c.Leader() == "m2" })
@@ -86,7 +85,7 @@ func TestADeadManagerInTheListDelaysLittle(t *testing.T) {
 	t.Logf("after %v", time.Since(since).Round(time.Millisecond))
 }
 
-// TestASuspectIsLeft: what gossip knows need not be found out by waiting.
+// A node leaves a leader that gossip suspects, without waiting for a timeout.
 func TestASuspectIsLeft(t *testing.T) {
 	w := newWorld(t, "m1", "m2")
 	core := newCore()
@@ -96,14 +95,14 @@ func TestASuspectIsLeft(t *testing.T) {
 	w.elect("m2")
 	w.lead("m2", core)
 	w.mu.Lock()
-	w.cut["m1"] = true // silently: the connection stays
+	w.cut["m1"] = true // the open connection does not break
 	w.mu.Unlock()
 	c.Suspect("m1")
 	eventually(t, "a session with m2", func() bool { return c.Leader() == "m2" })
 }
 
-// TestALeaseEndsOnTheNodeFirst: while the leader cannot make sure that it leads,
-// leases end, and the node's before the leader's view of it.
+// Leases expire while the leader cannot verify its leadership. They expire on the node
+// before they do on the leader.
 func TestALeaseEndsOnTheNodeFirst(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -133,7 +132,7 @@ func TestALeaseEndsOnTheNodeFirst(t *testing.T) {
 	eventually(t, "a new lease", func() bool { ok, _ := holdsLease(c); return ok })
 }
 
-// TestASilentNodeIsDisconnected: its session ends and its lease is over.
+// A node without heartbeats loses its session and its lease.
 func TestASilentNodeIsDisconnected(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -143,7 +142,7 @@ func TestASilentNodeIsDisconnected(t *testing.T) {
 	defer cancel()
 	r := w.raw(ctx, "n1", "m1", &hello{Protocol: protocol})
 	eventually(t, "a session", func() bool { return h.server.Sessions()["n1"].Connected })
-	for m := r.next(); ; m = r.next() { // never a heartbeat
+	for m := r.next(); ; m = r.next() { // sends no heartbeat
 		if m.Bye != nil {
 			break
 		}
@@ -152,7 +151,7 @@ func TestASilentNodeIsDisconnected(t *testing.T) {
 	eventually(t, "the end of its lease", func() bool { return !time.Now().Before(h.server.Sessions()["n1"].LeaseEnds) })
 }
 
-// TestALeaderThatStoodStillJudgesNobody: it cannot know who has called meanwhile.
+// A leader that was frozen expires no lease, because it may have missed heartbeats.
 func TestALeaderThatStoodStillJudgesNobody(t *testing.T) {
 	r := idleTerm(t, newCore())
 	before := time.Now()
@@ -171,7 +170,7 @@ func TestALeaderThatStoodStillJudgesNobody(t *testing.T) {
 	}
 }
 
-// TestANodeThatStoodStillTrustsNothingOld: what waited in the connection is out of date.
+// A node that was frozen ignores buffered messages, because they are stale.
 func TestANodeThatStoodStillTrustsNothingOld(t *testing.T) {
 	c := NewClient(ClientConfig{Node: "n1"})
 	terms := Terms{Beat: time.Second, Lease: 5 * time.Second}
@@ -195,8 +194,7 @@ func TestANodeThatStoodStillTrustsNothingOld(t *testing.T) {
 	}
 }
 
-// TestANodeThatLeadsItself needs no connection, and gives its lease up when it
-// cannot make sure that it leads.
+// The leader's own node needs no connection. It loses its lease when leadership cannot be verified.
 func TestANodeThatLeadsItself(t *testing.T) {
 	w := newWorld(t)
 	core := newCore()

@@ -11,7 +11,7 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// raw is a session message by message.
+// raw is a session that the test drives message by message.
 type raw struct {
 	t *testing.T
 	w clientStream
@@ -47,7 +47,7 @@ func (r *raw) next() *fromServer {
 	return m
 }
 
-// update reads the next whole one.
+// update reads all parts of the next update.
 func (r *raw) update() (parts []*update) {
 	r.t.Helper()
 	for {
@@ -60,7 +60,7 @@ func (r *raw) update() (parts []*update) {
 	}
 }
 
-// merged is the next update with all its parts in one.
+// merged reads the next update and merges its parts.
 func (r *raw) merged() *update {
 	r.t.Helper()
 	out := &update{}
@@ -72,7 +72,7 @@ func (r *raw) merged() *update {
 	return out
 }
 
-// hang makes connections to some hosts take for ever.
+// hang makes dials to some hosts block forever.
 func (w *world) hang(dial func(context.Context, string) (net.Conn, error), hosts ...string) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, to string) (net.Conn, error) {
 		if slices.Contains(hosts, to) {
@@ -91,7 +91,7 @@ func kinds(u *update) (out []string) {
 	return out
 }
 
-// TestWhatIsSharedIsSentOnce: and a secret only while a task uses it.
+// Records that tasks share are sent once. A node has a secret only while a task uses it.
 func TestWhatIsSharedIsSentOnce(t *testing.T) {
 	w := newWorld(t, "m1")
 	core := newCore()
@@ -129,7 +129,7 @@ func TestWhatIsSharedIsSentOnce(t *testing.T) {
 	}
 }
 
-// TestAStatusIsNotEchoed: the node wrote it.
+// A status is not sent back to the node that reported it.
 func TestAStatusIsNotEchoed(t *testing.T) {
 	w := newWorld(t, "m1")
 	core := newCore()
@@ -149,7 +149,7 @@ func TestAStatusIsNotEchoed(t *testing.T) {
 	}
 }
 
-// TestALargeSetComesInParts that heartbeats' answers pass.
+// A large batch is split into parts, so that heartbeat answers can pass between them.
 func TestALargeSetComesInParts(t *testing.T) {
 	w := newWorld(t, "m1")
 	core := newCore()
@@ -185,7 +185,7 @@ func TestALargeSetComesInParts(t *testing.T) {
 	}
 }
 
-// TestASlowNodeHoldsNobodyUp: it does not read, others get their work.
+// A node that stops reading does not delay the other nodes.
 func TestASlowNodeHoldsNobodyUp(t *testing.T) {
 	w := newWorld(t, "m1")
 	core := newCore()
@@ -203,7 +203,7 @@ func TestASlowNodeHoldsNobodyUp(t *testing.T) {
 	}
 	core.place("n1", task("t1", small, st))
 	eventually(t, "its task", func() bool { return ids(c) == "t1" })
-	for { // and the slow one gets what counts in the end
+	for { // the slow node eventually gets the latest state
 		u := r.update()
 		if last := u[len(u)-1]; last.Index >= 11 && len(last.Tasks) > 0 && last.Tasks[0].Task.ID == "j" {
 			break
@@ -211,7 +211,7 @@ func TestASlowNodeHoldsNobodyUp(t *testing.T) {
 	}
 }
 
-// TestOnlyAffectedNodesAreRead: a change costs what it touches.
+// The leader reads the assignments of only the nodes that a change affects.
 func TestOnlyAffectedNodesAreRead(t *testing.T) {
 	w := newWorld(t, "m1")
 	core := newCore()
@@ -237,7 +237,7 @@ func TestOnlyAffectedNodesAreRead(t *testing.T) {
 	}
 }
 
-// TestANewSessionReplacesTheOld: a node has one session.
+// A node has at most one session.
 func TestANewSessionReplacesTheOld(t *testing.T) {
 	w := newWorld(t, "m1")
 	w.lead("m1", newCore())

@@ -19,7 +19,7 @@ func running(n int) []stack.TaskReport {
 	return out
 }
 
-// TestAReportIsStoredOrAnError: never lost without a word.
+// A report is never lost silently.
 func TestAReportIsStoredOrAnError(t *testing.T) {
 	w := newWorld(t, "m1", "m2")
 	core := newCore()
@@ -39,7 +39,7 @@ func TestAReportIsStoredOrAnError(t *testing.T) {
 		t.Errorf("the leader could not store it: %v", err)
 	}
 
-	// The leader goes while a report is under way.
+	// The leader stops while a report is in flight.
 	arrived := make(chan struct{}, 1)
 	core.mu.Lock()
 	core.report = func(ctx context.Context, _ string, _ []stack.TaskReport) error {
@@ -61,7 +61,7 @@ func TestAReportIsStoredOrAnError(t *testing.T) {
 	core.report = nil
 	clear(core.statuses)
 	core.mu.Unlock()
-	go func() { failed <- c.Report(t.Context(), running(3)) }() // waits for the next one
+	go func() { failed <- c.Report(t.Context(), running(3)) }() // waits for the next leader
 	w.lead("m2", core)
 	if err := <-failed; err != nil {
 		t.Errorf("after the change: %v", err)
@@ -71,7 +71,7 @@ func TestAReportIsStoredOrAnError(t *testing.T) {
 	}
 }
 
-// TestASlowStateStopsNoHeartbeat: reports wait, leases do not end.
+// A slow store delays reports, but leases do not expire.
 func TestASlowStateStopsNoHeartbeat(t *testing.T) {
 	w := newWorld(t)
 	w.add("m1", quick)
@@ -109,7 +109,7 @@ func TestASlowStateStopsNoHeartbeat(t *testing.T) {
 	}
 }
 
-// TestNonsenseIsLeftOut, and costs the rest nothing.
+// Invalid statuses are dropped, and the rest of the report is stored.
 func TestNonsenseIsLeftOut(t *testing.T) {
 	w := newWorld(t, "m1")
 	core := newCore()
@@ -129,7 +129,7 @@ func TestNonsenseIsLeftOut(t *testing.T) {
 	}
 }
 
-// TestADescriptionIsSent at the start and when it changes.
+// A node sends its description when a session starts and when it changes.
 func TestADescriptionIsSent(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, "m1")

@@ -65,12 +65,11 @@ func (p *fakePeer) keepChecksums(u *update, _ []byte) error {
 	return nil
 }
 
-// TestTenThousandSessions measures what a leader pays for them. The network and
-// its buffers are left out.
+// TestTenThousandSessions measures the leader's cost, excluding the network and its buffers.
 func TestTenThousandSessions(t *testing.T) {
 	nodes, each := 10_000, 100
 	if os.Getenv("DHOW_TEST_SCALE") == "" || raceEnabled {
-		nodes = 500 // the whole takes half a minute of all processors: DHOW_TEST_SCALE=1
+		nodes = 500 // the full size (DHOW_TEST_SCALE=1) uses all CPUs for half a minute
 	}
 	core := newCore()
 	core.view.Cluster = "c"
@@ -91,7 +90,7 @@ func TestTenThousandSessions(t *testing.T) {
 	runtime.GC()
 	runtime.ReadMemStats(&base)
 
-	// round has all nodes call, with what they kept.
+	// round connects all nodes, each with the checksums of its previous session.
 	round := func(what string, peers []*fakePeer) (r *leaderTerm, stop func()) {
 		r = idleTerm(t, core)
 		ctx, cancel := context.WithCancel(context.Background())
@@ -116,7 +115,7 @@ func TestTenThousandSessions(t *testing.T) {
 	}
 	sums := idleTerm(t, core).publisher.feeds[clusterTable].records.digest(maxBuckets)
 	for n := range peers {
-		peers[n].hello.Buckets = sums // the view is shared by all: its first sending is a matter of the network
+		peers[n].hello.Buckets = sums // skip the shared view, whose first transfer is bound by the network
 	}
 	r, stop := round("first calls", peers)
 	var full runtime.MemStats

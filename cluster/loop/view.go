@@ -27,7 +27,7 @@ type view struct {
 	asked     time.Time                  // when inventories were last asked for
 
 	inventoryChanged <-chan struct{} // closed: nodes have something else since; nil: not all were asked
-	news             bool            // what nodes have was learnt while placing: who waits has not been told yet
+	news             bool            // the inventory changed during placement, and pending stacks have not been woken
 }
 
 // specRecord keeps one pointer for a spec as long as it says the same: the

@@ -253,8 +253,8 @@ func TestDirectoriesAreThereWithoutManagers(t *testing.T) {
 	two.until("both containers", func() bool { return ids(two.node.Directory("front")) == "c1 c3" })
 }
 
-// A manager that is back knows the networks that it was told of with its tasks,
-// although its replica of the state has no leader yet to say what counts.
+// A restarted manager knows the networks that it received with its tasks, even while
+// its copy of the state lags for lack of a leader.
 func TestAManagerThatIsBehindKnowsItsNetworks(t *testing.T) {
 	one, two := joined(t, func(s cluster.Swarm) string { return s.ManagerToken })
 	front, err := one.node.Manager().CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true})

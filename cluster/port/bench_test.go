@@ -8,7 +8,7 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// BenchmarkDial is a TCP connection, a handshake and the first line of the other side.
+// BenchmarkDial measures a TCP connection, the handshake and the peer's first line.
 func BenchmarkDial(b *testing.B) {
 	w := newTestCluster(b)
 	a, c := w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager)
@@ -30,7 +30,7 @@ func BenchmarkDial(b *testing.B) {
 	}
 }
 
-// BenchmarkRequest is a small request on a connection that is kept.
+// BenchmarkRequest measures a small request on a reused connection.
 func BenchmarkRequest(b *testing.B) {
 	w := newTestCluster(b)
 	a, c := w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager)
@@ -48,7 +48,7 @@ func BenchmarkRequest(b *testing.B) {
 	}
 }
 
-// BenchmarkBody is a body of 64 MiB, as image layers are sent.
+// BenchmarkBody measures sending a 64 MiB body, such as an image layer.
 func BenchmarkBody(b *testing.B) {
 	w := newTestCluster(b)
 	a, c := w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager)

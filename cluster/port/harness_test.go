@@ -22,7 +22,7 @@ import (
 type testCluster struct {
 	t  testing.TB
 	mu sync.Mutex
-	// what follows is guarded by mu
+	// mu guards the fields below.
 	ca      identity.CA
 	addrs   map[string]string
 	removed map[string]bool
@@ -38,7 +38,7 @@ func newTestCluster(t testing.TB) *testCluster {
 	return &testCluster{t: t, ca: ca, addrs: map[string]string{}, removed: map[string]bool{}}
 }
 
-// checkLeaks fails the test when goroutines are left after all cleanups that come later.
+// checkLeaks fails the test if goroutines outlive the cleanups registered after it.
 func checkLeaks(t testing.TB) {
 	before := runtime.NumGoroutine()
 	t.Cleanup(func() {
@@ -126,7 +126,7 @@ func (w *testCluster) add(id string, role stack.Role, edit ...func(*Config)) *no
 	return n
 }
 
-// renew gives n a new certificate from the authority of now.
+// renew gives n a new certificate from the current authority.
 func (n *node) renew(validity time.Duration, now time.Time) {
 	n.w.t.Helper()
 	csr, err := n.store.NewCSR()
@@ -143,7 +143,7 @@ func (n *node) renew(validity time.Duration, now time.Time) {
 	}
 }
 
-// echo serves l: it sends back what it gets, after a line that names the peer.
+// echo serves l. It sends a line with the peer's name and then echoes its input.
 func echo(t testing.TB, l net.Listener) {
 	var wg sync.WaitGroup
 	wg.Add(1)
@@ -196,7 +196,7 @@ func talk(c net.Conn, words string) error {
 	return nil
 }
 
-// greeting is the first line of an echo connection.
+// greeting reads the first line of an echo connection.
 func greeting(c net.Conn) (string, error) {
 	c.SetReadDeadline(time.Now().Add(time.Minute))
 	defer c.SetReadDeadline(time.Time{})
@@ -212,7 +212,7 @@ func greeting(c net.Conn) (string, error) {
 	}
 }
 
-// whoami answers with who asks.
+// whoami responds with the caller's identity.
 func whoami(w http.ResponseWriter, r *http.Request) {
 	p, ok := PeerOf(r)
 	fmt.Fprintf(w, "%s %s %v", p.Node, p.Role, ok)

@@ -46,7 +46,7 @@ func TestWhatIsGivenUpIsNotDelivered(t *testing.T) {
 		}
 	}
 	nft("add table inet t; add chain inet t in { type filter hook input priority 0; policy drop; }")
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // it is sent again meanwhile
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // long enough for retransmissions
 	defer cancel()
 	if _, err := get(ctx, client, "http://server/"); err == nil {
 		t.Fatal("there was an answer")
@@ -67,7 +67,7 @@ func TestWhatIsGivenUpIsNotDelivered(t *testing.T) {
 	}
 }
 
-// sending are the connections to a port with data that nobody has acknowledged.
+// sending finds the connections to a port that have unacknowledged data.
 func sending(t *testing.T, port int) (left string) {
 	t.Helper()
 	table, err := os.ReadFile("/proc/self/net/tcp")

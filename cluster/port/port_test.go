@@ -235,7 +235,7 @@ func TestANodeWithAnotherAddressIsFoundAgain(t *testing.T) {
 func TestADeadNodeFailsSoonAndByName(t *testing.T) {
 	w := newTestCluster(t)
 	a := w.add("n1", stack.RoleManager, func(c *Config) { c.DialTimeout = 200 * time.Millisecond })
-	mute, err := net.Listen("tcp", "127.0.0.1:0") // takes connections, says nothing
+	mute, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections but never answers
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -243,7 +243,7 @@ func TestADeadNodeFailsSoonAndByName(t *testing.T) {
 	w.put("mute", mute.Addr().String())
 	w.put("gone", refusingAddr(t))
 	for _, id := range []string{"mute", "gone", "unknown"} {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // longer than any dialling
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // longer than any dial timeout
 		_, err := get(ctx, a.HTTPClient(id), "http://"+id+"/")
 		if err == nil || !strings.Contains(err.Error(), "node "+id) || ctx.Err() != nil {
 			t.Errorf("%s: %v", id, err)
@@ -340,7 +340,7 @@ func TestAHandlerMayStreamBothWays(t *testing.T) {
 	}
 }
 
-// TestABurstOfRequestsPasses: more at once than one address may shake hands.
+// A burst of requests succeeds even if it exceeds the handshake limit per address.
 func TestABurstOfRequestsPasses(t *testing.T) {
 	w := newTestCluster(t)
 	a := w.add("n1", stack.RoleManager, func(c *Config) { c.DialTimeout = 20 * time.Second })
@@ -357,13 +357,13 @@ func TestABurstOfRequestsPasses(t *testing.T) {
 		}()
 	}
 	wg.Wait()
-	// A request that got another's connection leaves its own dial to end by itself.
+	// If a request reuses another's connection, its own dial finishes in the background.
 	end := time.Now().Add(20 * time.Second)
 	for dialsOf(a) > 0 && time.Now().Before(end) {
 		time.Sleep(time.Millisecond)
 	}
 	if n := dialsOf(a); n != 0 {
-		t.Errorf("%d lanes are left", n)
+		t.Errorf("%d dial limits are left", n)
 	}
 }
 

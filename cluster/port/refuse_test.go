@@ -19,8 +19,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// refused says whether a connection comes to nothing: with TLS 1.3 the server's
-// refusal arrives after the client's side of the handshake.
+// refused reports whether the server rejects a connection. With TLS 1.3 the rejection
+// arrives after the client has finished its handshake.
 func refused(c net.Conn, err error) bool {
 	if err != nil {
 		return true
@@ -90,7 +90,7 @@ func TestAStrangerReachesTwoPaths(t *testing.T) {
 			t.Errorf("%s %s: %s %s, want %d", q.method, q.path, res.Status, body, q.want)
 		}
 	}
-	// An upgrade would take the connection out of its bounds.
+	// An upgraded connection would escape its limits.
 	req, _ := http.NewRequest("GET", "http://"+addr+RootPath, nil)
 	req.Header.Set("Upgrade", "tcp")
 	req.Header.Set("Connection", "Upgrade")
@@ -131,7 +131,7 @@ func TestCertificatesThatAreRefused(t *testing.T) {
 		t.Error("a certificate of another cluster is let in")
 	}
 
-	// The clock that the expired node goes by stands still.
+	// The expired node's clock is frozen.
 	then := time.Now()
 	store, err := identity.OpenStore(t.TempDir(), identity.Clock(func() time.Time { return then.Add(-2 * time.Minute) }))
 	if err != nil {
@@ -179,7 +179,7 @@ func TestARemovedNodeIsOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.remove("n2")
-	// The open HTTP connection is there still: each request is asked about.
+	// The HTTP connection is still open, but each request is authorised separately.
 	if _, err := get(t.Context(), b.HTTPClient("n1"), "http://n1/"); err == nil || !strings.Contains(err.Error(), "was removed") {
 		t.Errorf("a request of a removed node: %v", err)
 	}
@@ -200,8 +200,7 @@ func TestARemovedNodeIsOut(t *testing.T) {
 	}
 }
 
-// TestNoConnectionSlipsThroughARemoval: handshakes under way while a node is
-// removed and dropped end refused or dropped.
+// A handshake that races with the node's removal is refused, or its connection is closed.
 func TestNoConnectionSlipsThroughARemoval(t *testing.T) {
 	w := newTestCluster(t)
 	a, b := w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager)
@@ -273,7 +272,7 @@ func TestHalfOpenConnectionsAreBounded(t *testing.T) {
 		}
 		return open
 	}
-	// One source that says nothing gets half of eight; the fifth is closed at once.
+	// One silent source gets half of the eight slots. Its fifth connection is closed at once.
 	silent := flood("127.0.0.9", 5)
 	silent[4].SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := silent[4].Read(make([]byte, 1)); err == nil || isTimeout(err) {
@@ -286,7 +285,7 @@ func TestHalfOpenConnectionsAreBounded(t *testing.T) {
 	if _, err := get(t.Context(), b.HTTPClient("n1"), "http://n1/"); err != nil {
 		t.Errorf("another node is kept out: %v", err)
 	}
-	// All slots taken from many sources: others wait until the timeout frees one.
+	// When many sources hold all slots, others wait until the timeout frees one.
 	b.transport.CloseIdleConnections()
 	for i := range 4 {
 		flood(fmt.Sprintf("127.0.1.%d", i+1), 2)
@@ -347,8 +346,7 @@ func anonymousOf(n *node) int {
 	return n.anonymous.total
 }
 
-// TestOneNodeHasSoManyConnections: a node that opens them without end runs into
-// its own bound, and the others do not notice.
+// A node that keeps opening connections reaches its own limit without affecting other nodes.
 func TestOneNodeHasSoManyConnections(t *testing.T) {
 	w := newTestCluster(t)
 	a := w.add("n1", stack.RoleManager, func(c *Config) { c.MaxPerNode = 4 })
@@ -373,7 +371,7 @@ func TestOneNodeHasSoManyConnections(t *testing.T) {
 		t.Errorf("another node: %v", err)
 	}
 	open[0].Close()
-	for { // the other end notices in its own time
+	for { // the server sees the close asynchronously
 		c, err := greedy.Dial(ctx, "n1", ProtoGRPC)
 		if err == nil {
 			_, err = greeting(c)
@@ -408,13 +406,12 @@ func (b wrongResolver) Others(node string) []string {
 	return []string{addr}
 }
 
-// TestALieAboutAnAddressKeepsNobodyApart: neither one that leads to another
-// node, nor one that leads nowhere.
+// A dial falls back to the next address if the first leads to another node or never answers.
 func TestALieAboutAnAddressKeepsNobodyApart(t *testing.T) {
 	w := newTestCluster(t)
 	a, liar := w.add("n1", stack.RoleManager), w.add("liar", stack.RoleWorker)
 	echo(t, a.GRPC())
-	hole, err := net.Listen("tcp", "127.0.0.1:0") // accepts in the kernel and says nothing
+	hole, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts connections, but nothing answers
 	if err != nil {
 		t.Fatal(err)
 	}

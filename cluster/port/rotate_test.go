@@ -14,8 +14,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// traffic dials and asks between all nodes without pause, with a new handshake
-// each time, until stopped; any refusal is an error of the test.
+// traffic sends requests between all nodes until it is stopped, each with a new
+// handshake. Any refusal fails the test.
 func traffic(t *testing.T, nodes []*node) (stop func() int64) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -68,9 +68,8 @@ func TestRenewalWhileConnectionsAreInUse(t *testing.T) {
 	}
 }
 
-// TestRotationWithoutARefusedConnection goes through a whole rotation, one node
-// after the other, twice, under traffic. Machines join meanwhile, with the token
-// of before and the one of after.
+// TestRotationWithoutARefusedConnection rotates the authority twice, node by node,
+// under traffic. Meanwhile machines join with the old and the new token.
 func TestRotationWithoutARefusedConnection(t *testing.T) {
 	w := newTestCluster(t)
 	nodes := []*node{w.add("n1", stack.RoleManager), w.add("n2", stack.RoleManager), w.add("n3", stack.RoleWorker)}
@@ -162,7 +161,7 @@ func TestJoinClientTellsNobodyElse(t *testing.T) {
 	w, other := newTestCluster(t), newTestCluster(t)
 	a, evil := w.add("n1", stack.RoleManager), other.add("n1", stack.RoleManager)
 	var asked atomic.Int32
-	// Shows the right root, which anybody may have, with a certificate of its own.
+	// The server offers the correct, public root but presents a certificate of its own.
 	evil.HandleHTTP(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == RootPath {
 			rw.Write(a.store.Roots())

@@ -17,9 +17,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// TestAVanishedMachineDoesNotHang: two processes in network namespaces; the
-// packets of one are dropped while a request is under way on a connection that
-// was used before. It runs for about 12 s.
+// TestAVanishedMachineDoesNotHang runs two processes in network namespaces. It drops
+// the packets of one during a request on a reused connection. It takes about 12 s.
 func TestAVanishedMachineDoesNotHang(t *testing.T) {
 	switch os.Getenv("PORT_TEST_ROLE") {
 	case "server":
@@ -79,7 +78,8 @@ func ip(t *testing.T, args ...string) {
 	}
 }
 
-// child runs this test in a namespace in another role; its lines that begin with ":" come back.
+// child runs this test in a namespace in another role, and returns its output lines
+// that begin with ":".
 func child(t *testing.T, ns, role, dir string) (<-chan string, *exec.Cmd) {
 	t.Helper()
 	cmd := exec.Command("nsenter", "--net=/run/netns/"+ns, os.Args[0], "-test.run=^TestAVanishedMachineDoesNotHang$")
@@ -154,7 +154,7 @@ func vanishServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	fmt.Println(":up")
-	<-t.Context().Done() // killed before
+	<-t.Context().Done() // blocks until the process is killed
 }
 
 func vanishClient(t *testing.T) {
@@ -165,7 +165,7 @@ func vanishClient(t *testing.T) {
 	fmt.Println(":asked")
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	for { // the same connection, until no answer comes
+	for { // reuse the connection until a request fails
 		if _, err := get(ctx, c, "http://server/"); err != nil {
 			fmt.Println(":ended", ctx.Err() != nil, err)
 			return

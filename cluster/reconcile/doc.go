@@ -4,7 +4,7 @@
 // It is pure: no clock, no randomness, no map order, no I/O; ids are given to
 // new tasks by the caller. Changes that were made and reconciled again come to
 // an end, and give nothing new then. A slot has one task, or two while one takes
-// the place of the other; a task that was told to go never comes back.
+// the place of the other; a task that was marked for removal never comes back.
 //
 //	Input (one stack) --> settle   which tasks are over; the rest by slot
 //	                  --> gate     which tasks may start (depends_on)

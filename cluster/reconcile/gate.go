@@ -27,7 +27,7 @@ func (r *round) waiting(g gate) stack.TaskStatus {
 	return stack.TaskStatus{State: g.state, Message: g.message}
 }
 
-// gate evaluates what s needs. A failure is told before a wait, so that nobody
+// gate evaluates what s needs. A failure is reported before a wait, so that nobody
 // waits for what cannot come; it is no final word: when the dependency
 // recovers, the gate opens.
 func (r *round) gate(s *service) gate {

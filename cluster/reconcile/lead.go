@@ -156,7 +156,7 @@ func (r *round) fill(s *service) {
 // dropped reports whether t, which had no node, has been forgotten in this round.
 func (r *round) dropped(t *stack.Task) bool { return t.Node == "" && r.deleted[t.ID] }
 
-// occupied reports whether a task that was told to go may still run.
+// occupied reports whether a task that was marked for removal may still run.
 func (r *round) occupied(s *service, sl *slot) bool {
 	if sl == nil {
 		return false

@@ -121,7 +121,7 @@ func (r *round) undrain(t *stack.Task) {
 
 // replaceLost makes a task elsewhere for one whose node is down. That one stays
 // wanted until the new one has a node, so that a node that reboots finds the
-// tasks that only it can run. What must never run twice is told to go first.
+// tasks that only it can run. What must never run twice is marked for removal first.
 func (r *round) replaceLost(s *service, sl *slot, g gate) {
 	t := sl.main
 	switch {

@@ -22,7 +22,7 @@ type slot struct {
 	main    *stack.Task   // that fills it; nil: none
 	next    *stack.Task   // that takes the place of main when it serves, or when main's node is lost; nil: none
 	extra   []*stack.Task // that should not be: one too many
-	leaving []*stack.Task // told to go
+	leaving []*stack.Task // marked for removal
 }
 
 // gather sorts the tasks of s, which are sorted by place, into slots.

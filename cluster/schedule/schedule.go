@@ -20,7 +20,7 @@ type Cluster struct {
 	needs    map[version]*need
 	enough   int               // so many needs that it is time to sweep
 	held     map[string]held   // by task ID
-	bound    map[string]string // volume to node ID: bound by Place and not yet told of in a request
+	bound    map[string]string // volume to node ID: bound by Place and not yet reported in a request
 	images   map[string]int    // how many hosts have the image
 
 	names   map[string][]*host // by host name in lower case; made when needed

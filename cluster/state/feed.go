@@ -2,8 +2,8 @@ package state
 
 import "sort"
 
-// Touched names a record that a command made, changed or deleted, and whom that
-// concerns. One that moves from a node to another is told twice, once for each.
+// Touched names a record that a command created, changed or deleted, with its stack and
+// node. A record that moves between nodes is listed once for each.
 type Touched struct {
 	Table Table
 	Key   string // of the record; of a service: ServiceKey
@@ -59,15 +59,15 @@ func (f *history) reset(index uint64) { *f = history{base: index, now: index} }
 // Since returns what the commands after index touched, in their order, and the
 // index of the last command. It is false when that is not known any more, or
 // when index is of a state that was replaced: then the reader looks at
-// everything. A Snapshot taken after Since has at least what Since told of.
+// everything. A Snapshot taken after Since has at least what Since reported.
 func (s *Store) Since(index uint64) (touched []Touched, now uint64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.feed.since(index)
 }
 
-// Follow is Since with the state of that moment: it has what the commands did
-// that were told of, and nothing of later ones.
+// Follow is like Since, but also returns a snapshot that includes exactly the commands
+// up to the last one listed.
 func (s *Store) Follow(index uint64) (touched []Touched, now *Snapshot, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

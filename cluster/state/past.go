@@ -93,7 +93,7 @@ func (s *Snapshot) Past(stackName, service string) (out []*stack.Task) {
 	return out
 }
 
-// byEnd orders ended tasks, the first to be told to go first.
+// byEnd orders ended tasks by the time they were marked for removal.
 func byEnd(a, b *stack.Task) int {
 	ended := func(t *stack.Task) int64 {
 		if t.End == nil {

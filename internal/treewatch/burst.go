@@ -17,7 +17,7 @@ const (
 	maxPathDelay = time.Second
 )
 
-// burst are paths that the kernel has told of and that were not looked at yet.
+// burst are paths that the kernel has reported and that were not looked at yet.
 type burst struct {
 	paths        map[string]touch
 	begun, grown time.Time // when the first and the last path came; not when one was touched again, as a log is all the time

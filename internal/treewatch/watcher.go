@@ -26,7 +26,7 @@ type Watcher struct {
 	all    bool // the kernel dropped events: everything has to be looked at
 }
 
-// entry is what a change is told by.
+// entry holds the attributes that reveal a change.
 type entry struct {
 	mode  fs.FileMode
 	size  int64
@@ -45,7 +45,8 @@ func entryOf(fi fs.FileInfo) entry {
 	return e
 }
 
-// same says whether nothing is to be told. A directory is what is in it.
+// same reports whether the entry is unchanged. For directories only the mode counts,
+// because their content has its own entries.
 func (e entry) same(now entry) bool {
 	return e == now || e.mode.IsDir() && e.mode == now.mode
 }

@@ -17,7 +17,7 @@ type tree struct {
 	*testing.T
 	dir      string
 	w        *Watcher
-	reported map[string]bool // of what was waited for: on a busy machine it may be told of twice
+	reported map[string]bool // of what was waited for: on a busy machine it may be reported twice
 }
 
 func newTree(t *testing.T, files ...string) tree {
@@ -61,7 +61,7 @@ func (t tree) do(err error) {
 	}
 }
 
-// sees waits until all the paths were told of, and fails when others are.
+// sees waits until all the paths were reported, and fails when others are.
 func (t tree) sees(want ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -87,7 +87,7 @@ func (t tree) sees(want ...string) {
 	}
 }
 
-// quiet looks for a moment, and fails when anything new is told.
+// quiet looks for a moment, and fails when anything new is reported.
 func (t tree) quiet() {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*pause)

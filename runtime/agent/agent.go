@@ -295,7 +295,7 @@ func (a *Agent) stepAll(ctx context.Context) {
 	}
 }
 
-// serve keeps new requests away from a task that is about to be told to go, so
+// serve keeps new requests away from a task that is about to be marked for removal, so
 // that none is lost when it goes.
 func (a *Agent) serve(ctx context.Context, e *entry) {
 	draining := e.assignment.Task.Draining != 0
@@ -355,7 +355,7 @@ func (a *Agent) step(ctx context.Context, id string, now time.Time) {
 	case e.retry.After(now):
 		// a failure is being waited out
 	default:
-		if act == Remove { // what it has is worth knowing also when it goes before that was told
+		if act == Remove { // what it has is worth knowing also when it goes before that was reported
 			e.assignment.Task.Status.Anonymous = st.Anonymous
 		}
 		e.busy, e.renamed = true, e.renamed || act == Rename
@@ -434,7 +434,7 @@ func (a *Agent) failed(e *entry, err error) {
 	}
 	level := slog.LevelWarn
 	if waits && t.Status.Message == err.Error() {
-		level = slog.LevelDebug // it was told
+		level = slog.LevelDebug // already reported
 	}
 	a.log.Log(context.Background(), level, "task", "id", t.ID, "stack", t.Stack, "service", t.Service, "slot", t.Slot, "error", err, "retry", time.Until(e.retry).Round(time.Millisecond))
 	if e.orphan {

@@ -110,7 +110,7 @@ func prefixed(p, s string) string {
 	return p + s
 }
 
-// healthResult records a result; a change is told to the network and the bus.
+// healthResult records a result; a change is reported to the network and the bus.
 // An unhealthy container is stopped when its policy says so.
 func (e *Engine) healthResult(c *container, r *run, h runtime.Health) {
 	c.mu.Lock()

@@ -75,7 +75,7 @@ type run struct {
 	lost    chan struct{}   // closed when the daemon lets go of the run without an exit
 	rejoins bool            // it is being ended for the sake of what it shares; guarded by the container's mu
 
-	oomKills uint64 // processes killed for want of memory that were told; of the watcher alone
+	oomKills uint64 // OOM kills already published; used only by the watcher
 }
 
 func newContainer(rec record, st state) *container {

@@ -32,7 +32,7 @@ func TestEndIsToldBeforeTheCleanUp(t *testing.T) {
 	n.leftovers()
 }
 
-// What another container may want to have next is free when the end is told.
+// A container's exclusive resources are free by the time its exit is published.
 func TestEndIsToldWhenPortsAndAddressesAreFree(t *testing.T) {
 	for name, spec := range map[string]stack.ContainerSpec{
 		"port":     {Networks: []stack.Attachment{{Network: "front"}}, Ports: []stack.Port{{HostPort: 8080, ContainerPort: 80}}},

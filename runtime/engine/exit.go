@@ -74,7 +74,7 @@ func (e *Engine) settle(c *container) shim.Exit {
 // exited records the end of a run, lets go of what it used, tells, and applies
 // the restart policy. op is held. r is nil when the end was found at Open.
 //
-// Removing links takes the kernel long. Who waits for the end is told before,
+// Removing links takes the kernel long. Waiters are notified before that,
 // unless the container has something that others may want to have next; whoever
 // then starts or removes it waits for op, so for the clean-up too.
 func (e *Engine) exited(ctx context.Context, c *container, r *run, exit shim.Exit) {
@@ -123,7 +123,7 @@ func (c *container) covetedLocked() bool {
 // tellExit publishes the end and answers those who wait for it.
 func (e *Engine) tellExit(c *container, r *run, exit shim.Exit) {
 	e.dropPending(c)
-	if exit.OOMKilled && (r == nil || r.oomKills == 0) { // not told live
+	if exit.OOMKilled && (r == nil || r.oomKills == 0) { // not reported while it ran
 		e.publish(c, "oom")
 	}
 	e.publish(c, "die", "exitCode", fmt.Sprint(exit.Code))

@@ -23,7 +23,7 @@ func (c *container) useLocked() use {
 	return u
 }
 
-// publishUse tells that c begins to use u, before its start is told.
+// publishUse publishes that c starts to use u. It precedes the start event.
 func (e *Engine) publishUse(c *container, u use) {
 	for _, ep := range u.endpoints {
 		e.publishNetwork(c, "connect", ep)
@@ -33,7 +33,7 @@ func (e *Engine) publishUse(c *container, u use) {
 	}
 }
 
-// publishRelease tells that c has let go of u, after its end is told.
+// publishRelease publishes that c has released u. It follows the exit event.
 func (e *Engine) publishRelease(c *container, u use) {
 	for _, ep := range u.endpoints {
 		e.publishNetwork(c, "disconnect", ep)

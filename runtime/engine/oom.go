@@ -153,7 +153,7 @@ func poke(ch chan<- struct{}) {
 }
 
 // watchOOM wakes the watcher of a run when its container has lost a process
-// for want of memory; the channel is nil where nothing can be told live.
+// for want of memory; the channel is nil where nothing can be reported live.
 func (e *Engine) watchOOM(c *container) (<-chan struct{}, func()) {
 	c.mu.Lock()
 	path := e.cgroupPath(c.rec)
@@ -181,7 +181,7 @@ func (e *Engine) oomKills(c *container) uint64 {
 	return 0
 }
 
-// tellOOM publishes kills that have not been told yet. Only the watcher of r calls it.
+// tellOOM publishes kills that have not been reported yet. Only the watcher of r calls it.
 func (e *Engine) tellOOM(c *container, r *run) {
 	if n := e.oomKills(c); n > r.oomKills {
 		r.oomKills = n

@@ -294,7 +294,7 @@ func (e *Engine) adopt(c *container, f *found) {
 		e.watchHealth(c, r, probe, started, have)
 		r.probe.Pause(f.state.Paused)
 	}
-	r.oomKills = e.oomKills(c) // told by the daemon before
+	r.oomKills = e.oomKills(c) // reported by the daemon before
 	e.watch(c, r)
 	e.log.Info("container taken over", "container", c.rec.Name, "pid", f.state.Pid)
 }

@@ -121,8 +121,8 @@ func (e *Engine) stopRun(ctx context.Context, c *container, r *run, signal strin
 	return e.killRun(ctx, c, r)
 }
 
-// killWait is how long a killed process may take to be gone before somebody is
-// told: one in an uninterruptible sleep may never be.
+// killWait is how long a killed process may take to exit before that is reported. A
+// process in uninterruptible sleep may never exit.
 const killWait = 30 * time.Second
 
 // killRun kills the process and waits until the exit has been handled.

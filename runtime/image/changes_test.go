@@ -10,7 +10,7 @@ import (
 	"github.com/dhow-project/dhow/runtime/image/imagetest"
 )
 
-// Every way in which overlayfs keeps a difference is told in Docker's words.
+// Every way in which overlayfs keeps a difference is reported in Docker's words.
 func TestChanges(t *testing.T) {
 	ctx, s, dir := t.Context(), newStore(t, nil), mountDir(t)
 	img := simple("app:1", "low", "high")

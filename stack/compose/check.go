@@ -243,7 +243,7 @@ func (c *checker) scalar(n, at *yaml.Node, s *schemaNode, path string) []fault {
 func (c *checker) commandText(n, at *yaml.Node, path string) []fault {
 	text, err := c.vars.substitute(n, path)
 	if err != nil || scalarKind(n) != "string" {
-		return nil // told by the schema's check
+		return nil // reported by the schema's check
 	}
 	all, err := words(text)
 	if err != nil {

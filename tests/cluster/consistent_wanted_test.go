@@ -158,7 +158,7 @@ func (w *world) port(f facts, h *netlab.Host, p stack.Port, all []stack.Endpoint
 	if here := slices.DeleteFunc(slices.Clone(to), away); near && len(here) > 0 {
 		to = here
 	}
-	w.front(f, proto, p, to)
+	w.publishedPort(f, proto, p, to)
 	for _, six := range []bool{false, true} {
 		for _, e := range all {
 			a := of(e, six)
@@ -174,8 +174,8 @@ func (w *world) port(f facts, h *netlab.Host, p stack.Port, all []stack.Endpoint
 	}
 }
 
-// front is one port of the host itself.
-func (w *world) front(f facts, proto string, p stack.Port, pool []stack.Endpoint) {
+// publishedPort adds the facts for one published port of the host.
+func (w *world) publishedPort(f facts, proto string, p stack.Port, pool []stack.Endpoint) {
 	for any, six := range map[string]bool{"0.0.0.0": false, "::": true} {
 		var to []string
 		for _, e := range pool {

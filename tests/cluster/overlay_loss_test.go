@@ -136,7 +136,7 @@ func TestVanishedBackendsAreTold(t *testing.T) {
 		}
 		x.conn.Close()
 	}
-	// One that is not of this cluster's machines is told with its next packet.
+	// A client outside the cluster learns of the loss when it sends its next packet.
 	if _, err := outside.conn.Write([]byte("again\n")); err == nil {
 		select {
 		case at := <-outside.end:

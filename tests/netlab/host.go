@@ -323,7 +323,7 @@ func (h *Host) Get(url string) Result {
 const busy = time.Minute
 
 // Eventually waits until f returns nil, looking often; it is for what has no event
-// to wait on. The limit is that of a quiet machine: what takes longer is told, and
+// to wait on. The limit is that of a quiet machine: what takes longer is reported, and
 // what is not there a minute later fails the test.
 func Eventually(t testing.TB, limit time.Duration, what string, f func() error) {
 	t.Helper()

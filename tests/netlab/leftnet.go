@@ -132,7 +132,7 @@ func (h *Host) filters() []string {
 	return left
 }
 
-// lines of what a program on the host prints; one that cannot be asked is told as such.
+// lines of what a program on the host prints; one that cannot be asked is reported as such.
 func (h *Host) lines(program string, args ...string) []string {
 	r := h.Exec(program, args...)
 	if r.Code != 0 {

@@ -12,7 +12,7 @@ type Agent struct {
 	node       string
 	containers map[string]*container // by task
 	cut        bool                  // partitioned; its containers keep running
-	dead       bool                  // as cut, and nothing runs
+	dead       bool                  // partitioned, and its containers have stopped
 	leaseEnd   time.Time
 }
 
@@ -22,24 +22,24 @@ type container struct {
 	state      stack.TaskState
 	follow     stack.Desired
 	done       uint64 // Task.Restarts
-	fails      bool   // ends with an error as soon as it is started
-	job        bool   // ends well as soon as it is started
-	asked      bool   // an event is under way
+	fails      bool   // fails as soon as it starts
+	job        bool   // completes as soon as it starts
+	asked      bool   // an event is queued
 	unreported bool   // its last event could not be reported
 }
 
-// slot is what at most one container is to run for.
+// slot identifies a replica, which should have at most one running container.
 type slot struct {
 	stack, service string
 	number         int
 	pin            string
 }
 
-// How long things take on a node.
+// Durations of operations on a node.
 const (
 	startTime = 300 * time.Millisecond
 	stopTime  = 200 * time.Millisecond
-	tick      = 50 * time.Millisecond // events are on ticks: agents that report at once share commands
+	tick      = 50 * time.Millisecond // events are aligned to ticks, so that simultaneous reports share a command
 )
 
 // assign receives the desired state of a task; nil means that it was deleted.
@@ -47,7 +47,7 @@ func (a *Agent) assign(w *World, id string, t *stack.Task) {
 	c := a.containers[id]
 	if t == nil || t.Node != a.node {
 		if c != nil {
-			delete(a.containers, id) // the container of a task that nobody knows goes at once
+			delete(a.containers, id) // a container without a task is removed at once
 		}
 		return
 	}
@@ -67,7 +67,7 @@ func (a *Agent) assign(w *World, id string, t *stack.Task) {
 	w.events.add(event{at: w.Now.Add(after).Truncate(tick).Add(tick), node: a.node, task: id})
 }
 
-// behind reports whether the container is not as wanted.
+// behind reports whether the container differs from the task's desired state.
 func (c *container) behind(t *stack.Task) bool {
 	switch {
 	case t.Desired == stack.DesiredRemove:
@@ -108,7 +108,7 @@ func (c *container) status(now time.Time) stack.TaskStatus {
 	return st
 }
 
-// behaviour of a task's container, by its spec: its command is "fail" or "job" or it runs on.
+// behaviour reports whether a task's command is "fail" or "job". Any other keeps running.
 func (w *World) behaviour(t *stack.Task) (fails, job bool) {
 	sv := w.Store.Snapshot().Service(t.Stack, t.Service)
 	if sv == nil {
@@ -127,7 +127,7 @@ type event struct {
 	node, task string
 }
 
-// eventQueue holds events by their moment, in the order in which they were added.
+// eventQueue orders events by time, and then by insertion.
 type eventQueue struct {
 	moments moments
 	at      map[time.Time][]event
@@ -142,7 +142,7 @@ func (c *eventQueue) add(e event) {
 	c.at[e.at] = append(c.at[e.at], e)
 }
 
-// first returns the next moment; zero: nothing is to happen.
+// first returns the time of the next event, or zero if there is none.
 func (c *eventQueue) first() time.Time {
 	if len(c.moments) == 0 {
 		return time.Time{}

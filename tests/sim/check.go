@@ -9,7 +9,7 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// checker holds what must be true at any time.
+// checker verifies the cluster's invariants.
 type checker struct {
 	*Faults
 	placing error // the first wrong placement
@@ -25,7 +25,7 @@ func newChecker(f *Faults) *checker {
 	return c
 }
 
-// placements checks a command of the loop: tasks go to nodes that may take them.
+// placements checks that a command of the loop places tasks only on eligible nodes.
 func (c *checker) placements(changes []state.Change) error {
 	snap := c.Store.Snapshot()
 	for _, ch := range changes {
@@ -53,7 +53,7 @@ func (c *checker) placements(changes []state.Change) error {
 	return nil
 }
 
-// Always checks what must be true after every step.
+// Always checks the invariants that hold after every step.
 func (c *checker) Always() error {
 	if c.placing != nil {
 		return c.placing
@@ -181,7 +181,7 @@ func (c *checker) runningOnce() error {
 
 func (c *checker) wasAway(node string) bool { return !c.Agents[node].leaseEnd.Equal(Start) }
 
-// Settled checks what must be true when nothing has failed for a while.
+// Settled checks that the cluster has converged after a period without faults.
 func (c *checker) Settled() error {
 	snap := c.Store.Snapshot()
 	for _, s := range snap.Stacks() {
@@ -234,7 +234,7 @@ func (c *checker) converged(snap *state.Snapshot, sv *state.Service) error {
 	return nil
 }
 
-// sameEverywhere checks that another manager has the same bytes, and a new leader nothing to do.
+// sameEverywhere checks that a follower's state is identical and a new leader has nothing to do.
 func (c *checker) sameEverywhere() error {
 	var a, b bytes.Buffer
 	if err := c.Store.Snapshot().Persist(&a); err != nil {

@@ -5,6 +5,6 @@
 //	go test ./tests/sim -run Faults -seed 7    one schedule again
 //	make bench                                 10,000 nodes and 1,000,000 tasks, with time and memory
 //
-// Commands are encoded and decoded on their way to the state, as the log of the
-// managers does it; only the log itself and the network are left out.
+// Commands are encoded and decoded on their way to the state, as in the Raft log. Only
+// the log itself and the network are left out.
 package sim

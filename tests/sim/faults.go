@@ -18,10 +18,10 @@ const Lease = 5 * time.Second
 // detectionTime is how long the others take to find a node dead.
 const detectionTime = 2 * time.Second
 
-// Faults is a random schedule of what can happen to a cluster.
+// Faults is a random schedule of faults and user commands.
 type Faults struct {
 	*World
-	Log    []string // what was done
+	Log    []string // the steps so far
 	stacks []string
 	failed bool // the last proposal of the loop failed
 }
@@ -54,7 +54,7 @@ func NewFaults(seed uint64, nodes, stacks int) (*Faults, error) {
 	return f, nil
 }
 
-// shared is a network of all stacks.
+// shared names a network that all stacks use.
 const shared = "shared"
 
 // deploy applies a stack of a few kinds of services.
@@ -78,7 +78,7 @@ func (f *Faults) spec(stackName, name string, replicas int) stack.Service {
 	s.Container.Resources.ReservedMemory = int64(16+f.rng.IntN(32)) << 20
 	s.Container.Networks = []stack.Attachment{{Network: "net"}}
 	switch name {
-	case "fixed": // an address of its own, at which it is found wherever it runs
+	case "fixed": // a static address, which follows the task between nodes
 		s.Container.Networks[0].IPv4 = fixedAddress(slices.Index(f.stacks, stackName))
 	case "agent":
 		s.Deploy.EndpointMode = []string{"", "dnsrr"}[f.rng.IntN(2)]
@@ -136,7 +136,7 @@ func (f *Faults) Inject() error {
 	return nil
 }
 
-// lose kills a node, or cuts it off: then its containers run on.
+// lose kills or partitions a node. A partitioned node's containers keep running.
 func (f *Faults) lose(kill bool) error {
 	a := f.Agents[pick(f, slices.Sorted(maps.Keys(f.Agents)))]
 	if a.dead || a.cut || f.away() > len(f.Agents)/4 {
@@ -148,7 +148,7 @@ func (f *Faults) lose(kill bool) error {
 		a.containers = map[string]*container{}
 	}
 	if f.rng.IntN(4) == 0 {
-		return nil // back before anybody notices, perhaps
+		return nil // the node may return before it is detected as down
 	}
 	if err := f.World.Run(detectionTime); err != nil && !errors.Is(err, errLost) {
 		return err
@@ -165,7 +165,7 @@ func (f *Faults) away() (n int) {
 	return n
 }
 
-// comeBack brings a node back; "": any.
+// comeBack restores a lost node. An empty id picks any.
 func (f *Faults) comeBack(id string) error {
 	for _, name := range slices.Sorted(maps.Keys(f.Agents)) {
 		a := f.Agents[name]
@@ -226,7 +226,7 @@ func (f *Faults) availability() error {
 	return f.setNode(id, func(n *stack.Node) { n.Availability = av })
 }
 
-// replaceStack removes a stack, or brings one that is gone back.
+// replaceStack removes a stack, or redeploys a removed one.
 func (f *Faults) replaceStack() error {
 	name := pick(f, f.stacks)
 	snap := f.Store.Snapshot()
@@ -246,7 +246,7 @@ func (f *Faults) replaceStack() error {
 	return f.Propose(changes...)
 }
 
-// refuse lets one of the loop's next commands fail: not stored, or stored and not known to be.
+// refuse makes one of the loop's next proposals fail, either before or after it is stored.
 func (f *Faults) refuse() {
 	skip, stored, again := f.rng.IntN(4), f.rng.IntN(2) == 0, f.rng.IntN(2) == 0
 	f.note("a command fails after %d; stored: %v, the leader stays: %v", skip, stored, again)
@@ -264,7 +264,7 @@ func (f *Faults) refuse() {
 	}
 }
 
-// Go lets time pass, with a new leader where the old one failed.
+// Go advances time, and elects a new leader if the old one fails.
 func (f *Faults) Go(d time.Duration, check func() error) error {
 	until := f.Now.Add(d)
 	for {

@@ -13,8 +13,8 @@ import (
 
 var seed = flag.Uint64("seed", 0, "of the one schedule of faults to run; 0: some")
 
-// TestFaults runs random schedules of faults, with what must be true checked
-// after every step, and what must come true when all is well again.
+// TestFaults runs random schedules of faults. It checks the invariants after every
+// step, and convergence after healing.
 func TestFaults(t *testing.T) {
 	seeds := []uint64{1, 2}
 	if testing.Short() {
@@ -37,7 +37,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// injectAndHeal injects faults, heals in between, and looks whether the cluster settles.
+// injectAndHeal alternates faults and healing, and checks that the cluster settles.
 func injectAndHeal(c *checker, faults int) error {
 	for i := range faults {
 		if err := c.Inject(); err != nil {
@@ -62,8 +62,7 @@ func injectAndHeal(c *checker, faults int) error {
 	return nil
 }
 
-// TestASeedReplays runs one schedule twice: a failure can be looked into only
-// when its seed brings it back.
+// A seed must reproduce its schedule, or a failure could not be debugged.
 func TestASeedReplays(t *testing.T) {
 	var ends [2][]byte
 	var logs [2][]string
@@ -89,8 +88,7 @@ func TestASeedReplays(t *testing.T) {
 	}
 }
 
-// TestTheLoopHearsOfWhatPersonsDo: in a cluster where nothing else happens, a
-// person's command is followed all the same.
+// A user's command wakes the loop in an otherwise idle cluster.
 func TestTheLoopHearsOfWhatPersonsDo(t *testing.T) {
 	f, err := NewFaults(1, 3, 1)
 	if err != nil {
@@ -117,7 +115,7 @@ func TestTheLoopHearsOfWhatPersonsDo(t *testing.T) {
 	}
 }
 
-// TestALostNodeBesideAServiceAtZero: what depends on that service runs elsewhere.
+// A lost node's tasks are replaced even if they depend on a service that is scaled to zero.
 func TestALostNodeBesideAServiceAtZero(t *testing.T) {
 	f, err := NewFaults(1, 3, 1)
 	if err != nil {

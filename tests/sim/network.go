@@ -8,8 +8,8 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// network is a network that spans nodes, with room for 4,000 tasks and 1,000
-// services; no two with different numbers overlap.
+// network creates a network that spans nodes, with room for 4,000 tasks and 1,000
+// services. Networks with different numbers do not overlap.
 func network(name, stackName string, number int) state.Change {
 	cut := func(base byte, i int) netip.Addr {
 		return netip.AddrFrom4([4]byte{base, byte(i >> 16), byte(i >> 8), byte(i)}) //nolint:gosec // the four bytes
@@ -22,7 +22,7 @@ func network(name, stackName string, number int) state.Change {
 	return state.Change{Network: &state.Network{Network: n, Asked: n}}
 }
 
-// onNetworks is what a stack says of its networks: its own, and others by their real names.
+// onNetworks declares a stack's own network, and others by their full names.
 func onNetworks(own string, others ...string) map[string]stack.Network {
 	out := map[string]stack.Network{"net": {Name: own}}
 	for _, name := range others {
@@ -31,7 +31,7 @@ func onNetworks(own string, others ...string) map[string]stack.Network {
 	return out
 }
 
-// fixedAddress is one among the first that are given in a network.
+// fixedAddress returns one of the first addresses that a network allocates.
 func fixedAddress(number int) string {
 	n := network("", "", number).Network.Subnets[0].CIDR
 	a := netip.MustParsePrefix(n).Addr()

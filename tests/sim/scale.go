@@ -11,23 +11,23 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Size of a cluster that is measured.
+// Size is the size of a measured cluster.
 type Size struct {
 	Nodes, Tasks int
 	PerStack     int // tasks of a stack, in five services
 }
 
-// Measure is one thing that happened and its price.
+// Measure is the cost of one scenario.
 type Measure struct {
 	What      string
-	Decide    time.Duration // of the loop
-	Store     time.Duration // of what it decided: encode, decode, apply
-	Reports   time.Duration // commands of agents and persons
+	Decide    time.Duration // time in the loop
+	Store     time.Duration // encoding, decoding and applying its decisions
+	Reports   time.Duration // commands of agents and users
 	Virtual   time.Duration
 	Decisions int // changes stored
 	Placed    int
 	Looks     int
-	Visited   int // tasks looked at
+	Visited   int // tasks examined
 	Heap      uint64
 	Sys       uint64
 }
@@ -35,7 +35,7 @@ type Measure struct {
 // Total is the real time that a leader spends.
 func (m Measure) Total() time.Duration { return m.Decide + m.Store }
 
-// Scale builds a cluster and measures what happens to it.
+// Scale builds a cluster and measures each scenario on it.
 func Scale(size Size, log func(Measure)) ([]Measure, error) {
 	s := &scale{World: NewWorld(1), size: size, log: log}
 	if err := s.nodes(size.Nodes); err != nil {
@@ -78,7 +78,7 @@ func (s *scale) measure(what string, do func() error) error {
 		return err
 	}
 	after := s.Loop.Stats()
-	if s.Loop != l { // a new leader counts from nothing
+	if s.Loop != l { // a new leader's counters start at zero
 		before = loop.Stats{}
 	}
 	m := Measure{
@@ -133,7 +133,7 @@ func (s *scale) deploy() error {
 	return nil
 }
 
-// services of a stack.
+// services is the number of services per stack.
 const services = 5
 
 func (s *scale) service(stackName, name, image string) state.Change {

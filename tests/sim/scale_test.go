@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestThePriceIsThatOfTheChange compares what is looked at in a cluster and in
-// one ten times as large. Tasks looked at are the price, without the noise of a clock.
+// TestThePriceIsThatOfTheChange compares the loop's work in a cluster and in one ten
+// times as large. It counts visited tasks, because timings are noisy.
 func TestThePriceIsThatOfTheChange(t *testing.T) {
 	found := map[int]map[string]Measure{}
 	for _, nodes := range []int{20, 200} {
@@ -45,8 +45,8 @@ func TestThePriceIsThatOfTheChange(t *testing.T) {
 	}
 }
 
-// BenchmarkScale prints the table of docs/performance.md. Memory is that of the
-// process, so the smallest size comes first.
+// BenchmarkScale prints the table of docs/performance.md. Memory is measured for the
+// whole process, so the smallest size runs first.
 func BenchmarkScale(b *testing.B) {
 	sizes := []Size{{1000, 100_000, 1000}, {10_000, 1_000_000, 1000}}
 	for range b.N {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Table prints what was measured for several sizes side by side.
+// Table prints the measurements for several sizes side by side.
 func Table(w io.Writer, sizes []Size, found [][]Measure) {
 	tw := tabwriter.NewWriter(w, 0, 4, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprint(tw, "nodes / tasks\t")
@@ -55,7 +55,7 @@ func short(d time.Duration) string {
 	return fmt.Sprintf("%.2f s", d.Seconds())
 }
 
-// peak is the most that the process had of the machine: state, leader, agents and the simulation.
+// peak returns the process's peak memory, including state, leader, agents and simulation.
 func peak(f []Measure) (most uint64) {
 	for _, m := range f {
 		most = max(most, m.Sys)

@@ -15,26 +15,25 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// World is a cluster: one leader and its state, and agents. Time stands still
-// but between steps.
+// World is a cluster of one leader, its state, and agents. Time advances only between steps.
 type World struct {
 	Store     *state.Store
 	Loop      *loop.Loop
-	Allocator *address.Allocator // of Loop
+	Allocator *address.Allocator // used by Loop
 	Now       time.Time
 	Agents    map[string]*Agent
 
-	// Refuse fails a proposal of the loop, before or after it is applied; nil: none.
+	// Refuse, if set, fails a proposal of the loop before or after it is applied.
 	Refuse func() (before, after error)
 	// Seen, if set, is called with each command of the loop before it is applied.
 	Seen func([]state.Change)
-	// Follower is fed all commands too, as another manager; nil: there is none.
+	// Follower, if set, applies all commands too, like another manager.
 	Follower *state.Store
 
 	rng        *rand.Rand
 	index      uint64
 	ids        int
-	wake       time.Time // of the loop; zero: when somebody else stores something
+	wake       time.Time // the loop's next deadline; zero if it waits for a command
 	unseen     int       // reports that the loop has not followed
 	dispatched uint64    // index of the last change that agents have received
 	events     eventQueue
@@ -42,15 +41,15 @@ type World struct {
 	Times Times
 }
 
-// Times is the real time spent, by what for.
+// Times is the real time spent, by activity.
 type Times struct {
-	Decide  time.Duration // rounds, without what they store
+	Decide  time.Duration // rounds, excluding Store
 	Store   time.Duration // commands of the loop: encode, decode, apply
-	Reports time.Duration // commands of agents and persons
+	Reports time.Duration // commands of agents and users
 	Rounds  int
 }
 
-// Start of virtual time.
+// Start is the beginning of virtual time.
 var Start = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // NewWorld returns a world without nodes.
@@ -70,7 +69,7 @@ func (w *World) Elect() {
 	w.wake = w.Now
 }
 
-// newID is unlike the one before, as real ones are, and the same in each run.
+// newID returns IDs that are scattered like real ones, but the same in each run.
 func (w *World) newID() string {
 	w.ids++
 	return fmt.Sprintf("%016x%09d", uint64(w.ids)*0x9E3779B97F4A7C15, w.ids)
@@ -81,8 +80,8 @@ func (w *World) leaseEnded(node string) bool {
 	return a == nil || a.leaseEnd.Before(w.Now)
 }
 
-// Propose stores a command as persons and agents do. It wakes the loop, as the
-// store does it for a leader: nothing else may come for a long time.
+// Propose stores a command of a user or an agent. Like the real store, it wakes the
+// loop, which might otherwise sleep for a long time.
 func (w *World) Propose(changes ...state.Change) error {
 	began := time.Now()
 	defer func() { w.Times.Reports += time.Since(began) }()
@@ -154,8 +153,8 @@ func (w *World) Decide() error {
 	}
 }
 
-// Step lets the agents see what was decided, goes on to the next moment at which
-// something happens, and lets it happen. False: nothing will, before until.
+// Step dispatches the decisions to the agents, advances to the next event and runs it.
+// It returns false if no event is due before until.
 func (w *World) Step(until time.Time) (bool, error) {
 	w.dispatch()
 	next := w.events.first()
@@ -175,7 +174,7 @@ func (w *World) Step(until time.Time) (bool, error) {
 	return true, w.Decide()
 }
 
-// Run steps until nothing happens any more, for at most a virtual time.
+// Run steps until the cluster is idle, for at most d of virtual time.
 func (w *World) Run(d time.Duration) error {
 	until := w.Now.Add(d)
 	if err := w.Decide(); err != nil {
@@ -192,11 +191,11 @@ func (w *World) Run(d time.Duration) error {
 // reportBatch is how many reports share a command, as when many agents report at once.
 const reportBatch = 1000
 
-// decideAfter is how many reports at one moment the loop is behind at most: it
-// runs beside them.
+// decideAfter limits how many simultaneous reports the loop may lag behind, because the
+// real loop runs concurrently with them.
 const decideAfter = 10_000
 
-// runEvents lets the agents do what is due and report it.
+// runEvents runs the agents' due events and stores their reports.
 func (w *World) runEvents() error {
 	var changes []state.Change
 	for _, e := range w.events.take(w.Now) {

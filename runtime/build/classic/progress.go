@@ -90,7 +90,7 @@ func (p *progress) vertex(v *client.Vertex) {
 	w.started = w.started || v.Started != nil
 }
 
-// find returns the step of a place. Without a Dockerfile to read, steps come as they are told.
+// find returns the step of a place. Without a Dockerfile to read, steps come as they are reported.
 func (p *progress) find(where stepRef) int {
 	if len(p.stages) > 0 {
 		return find(p.steps, p.stages, where)

@@ -22,7 +22,7 @@ import (
 type secretValues map[string][]byte
 
 // readSecrets reads them all before anything is built, so that a missing one is
-// told at once.
+// reported at once.
 func readSecrets(list []stack.BuildSecret) (secretValues, error) {
 	out := secretValues{}
 	for _, s := range list {

@@ -129,7 +129,7 @@ func (s *solver) dialSession(ctx context.Context, _ string, meta map[string][]st
 }
 
 // prepare reads what a build needs of this machine, so that what is missing is
-// told before anything is made.
+// reported before anything is made.
 func (s *solver) prepare(ctx context.Context, name string, b stack.Build) (*job, error) {
 	j := &job{name: name, build: b, done: make(chan struct{}), ssh: maps.Clone(b.SSH)}
 	var err error

@@ -37,7 +37,7 @@ func (k *keeper) failed(text string) {
 	k.remove()
 }
 
-// remove takes the container off the runtime's books: its state and cgroup,
+// remove deletes the container from the OCI runtime: its state and cgroup,
 // and processes that are left when it had no pid namespace of its own.
 func (k *keeper) remove() {
 	k.phase, k.pid = wire.PhaseExited, 0
