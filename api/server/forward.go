@@ -21,28 +21,27 @@ import (
 // election takes about a second, so that a lost leader goes unnoticed.
 const leaderPatience = 5 * time.Second
 
-// leaderPause is between two attempts when nothing says that the leader has changed.
+// leaderPause separates two attempts unless the leader changes first.
 const leaderPause = 100 * time.Millisecond
 
-// repeat says what may be done when it is not known whether a request has been
-// carried out.
+// repeat says whether a request with an unknown outcome may be retried.
 type repeat int
 
 const (
-	once  repeat = iota // doing it twice is something else
-	again               // doing it twice is doing it once
-	read                // nothing is changed
+	once  repeat = iota // not idempotent
+	again               // idempotent
+	read                // read-only
 )
 
-// forwardPrefix stands before the API's paths on the port between nodes.
+// forwardPrefix precedes the API's paths on the cluster port.
 const forwardPrefix = "/forward"
 
 type forwardedKey struct{}
 
-// Forwarded serves what other nodes pass on: h, which New made, under /forward.
-// peer tells which node asks, from its certificate: any node of the cluster may
-// pass requests on, and nobody else. What comes in this way is marked by its
-// way, not by what it says, and is never passed on a second time.
+// Forwarded serves h, a handler from New, under /forward for other nodes. peer
+// identifies the caller by its certificate; only cluster members are accepted. A
+// request counts as forwarded because it arrived here, not because of a header,
+// and is never forwarded again.
 func Forwarded(h http.Handler, peer func(*http.Request) (node string, known bool)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		node, known := peer(r)
@@ -98,9 +97,8 @@ func wantsStale(r *http.Request) (bool, error) {
 	}
 }
 
-// lead runs h here when this node leads and passes the request on otherwise.
-// While there is no leader, or the one that was asked turns out to be none any
-// more, it waits and asks again.
+// lead runs h if this node leads, and forwards the request otherwise. It waits and
+// retries while there is no leader or the chosen node has lost leadership.
 func (s *server) lead(w http.ResponseWriter, r *http.Request, rep repeat, h handler) error {
 	body, err := keepBody(r)
 	if err != nil {
@@ -108,7 +106,7 @@ func (s *server) lead(w http.ResponseWriter, r *http.Request, rep repeat, h hand
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), leaderPatience)
 	defer cancel()
-	maybe := false // an attempt before may have done it
+	maybe := false // an earlier attempt may have succeeded
 	for {
 		changed := s.Cluster.LeaderChanged()
 		err := s.leadOnce(w, r, body, rep, h, maybe)
@@ -123,7 +121,7 @@ func (s *server) lead(w http.ResponseWriter, r *http.Request, rep repeat, h hand
 	}
 }
 
-// toLookAt says what to do when nobody knows whether a request has been carried out.
+// toLookAt adds advice to the error of a request whose outcome is unknown.
 func toLookAt(err error) error {
 	if !errors.Is(err, cluster.ErrLeaderLost) {
 		return err
@@ -144,13 +142,13 @@ func (s *server) leadOnce(w http.ResponseWriter, r *http.Request, body *kept, re
 	}
 	err := s.leadHere(w, body.request(r), rep, h)
 	if maybe && r.Method == http.MethodDelete && errors.Is(err, runtime.ErrNotFound) {
-		return noContent(w, nil) // the attempt before has done it
+		return noContent(w, nil) // an earlier attempt succeeded
 	}
 	return err
 }
 
-// noLeader says what it takes to have a leader. Others may have one: a node that
-// is cut off from it alone cannot tell.
+// noLeader explains what an election needs. The other nodes may still have a
+// leader; a node that is cut off from it cannot know.
 func (s *server) noLeader(local cluster.LocalStatus) error {
 	return fmt.Errorf("no manager leads the cluster, as far as this node hears: a majority of its managers (%s) has to be up and connected. "+
 		"Another node may hear more: ask there, and look at this one's network. "+
@@ -177,8 +175,8 @@ func (s *server) managersByName(local cluster.LocalStatus) string {
 	return strings.Join(names, ", ")
 }
 
-// settle is for requests whose effect the next one on this node counts on: it
-// holds the answer back until this node has heard of it from the leader.
+// settle delays a response until this node has received the change from the
+// leader, because the client's next request may depend on it.
 func (s *server) settle(r *http.Request) func([]byte) {
 	if r.Method != http.MethodPost || r.URL.Path != "/networks/create" {
 		return nil
@@ -217,7 +215,7 @@ func begun(w http.ResponseWriter) bool {
 
 // wait returns at the next change or after a moment; false when ctx is over first.
 func wait(ctx context.Context, changed <-chan struct{}) bool {
-	if ctx.Err() != nil { // also when both have come
+	if ctx.Err() != nil { // cancellation takes priority over a change
 		return false
 	}
 	timer := time.NewTimer(leaderPause)
@@ -242,8 +240,8 @@ func (s *server) leadHere(w http.ResponseWriter, r *http.Request, rep repeat, h 
 	return h(w, r)
 }
 
-// leadForwarded answers a request that another node took for ours. When it is
-// not, that node asks on: it knows whom.
+// leadForwarded serves a request from a node that believes this one leads. If it
+// does not, the sender finds the leader and retries.
 func (s *server) leadForwarded(w http.ResponseWriter, r *http.Request, rep repeat, h handler) error {
 	leader, known := s.Cluster.Leader()
 	err := fmt.Errorf("node %s: %w", s.Cluster.Self(), cluster.ErrNotLeader)
@@ -297,7 +295,7 @@ func (s *server) managers() []string {
 	return append(up, down...)
 }
 
-// sayConsistency tells of what state the answer is.
+// sayConsistency sets the headers that describe how current the response is.
 func (s *server) sayConsistency(w http.ResponseWriter, kind string) {
 	h := w.Header()
 	h.Set(api.ConsistencyHeader, kind)

@@ -15,8 +15,8 @@ import (
 // logTime is Docker's: RFC 3339 with all nine digits.
 const logTime = "2006-01-02T15:04:05.000000000Z07:00"
 
-// wait tells the exit code. The headers go out as soon as the wait is
-// registered: clients start the container when they have them.
+// wait returns the exit code. It sends the headers as soon as the wait is
+// registered, because clients start the container when they receive them.
 func (s *server) wait(w http.ResponseWriter, r *http.Request) error {
 	cond := runtime.WaitCondition(r.URL.Query().Get("condition"))
 	switch cond {
@@ -43,11 +43,11 @@ func (s *server) wait(w http.ResponseWriter, r *http.Request) error {
 			return errors.New("wait: the daemon stopped watching")
 		}
 		resp := container.WaitResponse{StatusCode: int64(st.Code)}
-		// Who waits for the exit of a start also gets the start's own error.
+		// A client that waits for not-running also gets the error of a failed start.
 		if st.Err != "" && cond == runtime.WaitNotRunning {
 			resp.Error = &container.WaitExitError{Message: st.Err}
 		}
-		_ = json.NewEncoder(w).Encode(resp) // the client has gone: nobody is left to tell
+		_ = json.NewEncoder(w).Encode(resp) // fails only if the client has gone
 	}
 	return nil
 }

@@ -55,11 +55,11 @@ func (k *kept) request(r *http.Request) *http.Request {
 	return r2
 }
 
-// passing is how a request is passed on.
+// passing holds the options for forwarding a request.
 type passing struct {
 	body     *kept // nil: r's own, once
 	toLeader bool  // failing that, another leader may be asked
-	maybe    bool  // an attempt before may have done it
+	maybe    bool  // an earlier attempt may have succeeded
 	path     string
 	inspect  func([]byte) // sees the body of a success, which must be small
 }
@@ -81,16 +81,16 @@ func (s *server) pass(w http.ResponseWriter, r *http.Request, node string, how p
 	case resp.StatusCode == http.StatusServiceUnavailable && outcome == api.OutcomeUnknown:
 		return say(cluster.ErrLeaderLost, "%s", messageOf(resp))
 	case resp.StatusCode == http.StatusNotFound && how.maybe && r.Method == http.MethodDelete:
-		return noContent(w, nil) // the attempt before has done it
+		return noContent(w, nil) // an earlier attempt succeeded
 	}
 	err = relay(w, resp, how.inspect)
 	if err == nil && errors.Is(context.Cause(ctx), errNodeGone) {
-		return errNodeGone // the other side may have ended what we cut as if it were complete
+		return errNodeGone // the peer may have ended the cancelled stream as if it were complete
 	}
 	return err
 }
 
-// messageOf is what another node says in an error.
+// messageOf returns the message of another node's error response.
 func messageOf(resp *http.Response) string {
 	var said api.Error
 	data, err := io.ReadAll(io.LimitReader(resp.Body, 1<<16))
@@ -151,8 +151,8 @@ func outgoing(ctx context.Context, r *http.Request, how passing) *http.Request {
 	return out
 }
 
-// relay sends another node's answer on, each piece as it comes. Failing midway,
-// the client's connection is cut, so that it notices.
+// relay streams another node's response to the client. If that fails midway, the
+// connection is dropped so that the client notices.
 func relay(w http.ResponseWriter, resp *http.Response, inspect func([]byte)) error {
 	h := w.Header()
 	for key, values := range resp.Header {
@@ -170,7 +170,7 @@ func relay(w http.ResponseWriter, resp *http.Response, inspect func([]byte)) err
 		body = bytes.NewReader(data)
 	}
 	w.WriteHeader(resp.StatusCode)
-	if resp.ContentLength < 0 { // a stream: that it has begun is part of the answer
+	if resp.ContentLength < 0 { // the client of a stream waits for the headers
 		if http.NewResponseController(w).Flush() != nil {
 			return nil //nolint:nilerr // the client has gone
 		}
@@ -207,19 +207,19 @@ func flow(w http.ResponseWriter, from io.Reader) error {
 	}
 }
 
-// errNodeGone ends what waits for a node that is found to be down.
+// errNodeGone cancels requests to a node that is down.
 var errNodeGone = errors.New("the node is down")
 
 const (
-	lookAround = 250 * time.Millisecond // between two looks at whether the node is still there
-	downTime   = 2 * time.Second        // for a node that is held for dead, to prove the opposite
-	deposed    = 500 * time.Millisecond // for a leader that is none any more, to say so itself: it stepped down before another was elected
+	lookAround = 250 * time.Millisecond // interval between checks of the node's state
+	downTime   = 2 * time.Second        // time for a node that is marked down to respond
+	deposed    = 500 * time.Millisecond // time for a former leader to report that it stepped down, which precedes the election
 )
 
-// whileUp is ctx until the node is down: a machine that is cut off or stopped
-// closes no connection. With leader it also ends when another node has led for
-// a while and this one has not answered, or when none has been known to lead for
-// as long as a request waits for one: then it is this node that is cut off.
+// whileUp returns a context that ends when the node is down, because a partitioned
+// or stopped machine does not close its connections. With leader, it also ends when
+// another node has led for a while without a response from this one, or when no
+// leader was known for leaderPatience, which means that the local node is cut off.
 func (s *server) whileUp(ctx context.Context, node string, leader bool) (context.Context, context.CancelCauseFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
@@ -227,7 +227,7 @@ func (s *server) whileUp(ctx context.Context, node string, leader bool) (context
 		defer tick.Stop()
 		first := time.Duration(0)
 		if s.down(node) {
-			first = downTime // it may be up again: others have not heard of it yet
+			first = downTime // it may be back before the cluster has noticed
 		}
 		doubt, before := time.Duration(0), time.Duration(0)
 		for {
@@ -253,8 +253,7 @@ func (s *server) whileUp(ctx context.Context, node string, leader bool) (context
 	return ctx, cancel
 }
 
-// doubted is for how long a node may give no answer, given what is known of it
-// now; 0: for as long as it likes.
+// doubted returns how long to wait for a node in its current state; 0 means no limit.
 func (s *server) doubted(node string, leader bool) time.Duration {
 	now, known := s.Cluster.Leader()
 	switch {
@@ -266,7 +265,7 @@ func (s *server) doubted(node string, leader bool) time.Duration {
 	return 0
 }
 
-// down reports whether the cluster holds a node for dead.
+// down reports whether a node is marked down.
 func (s *server) down(node string) bool {
 	for _, p := range s.Cluster.Peers() {
 		if p.ID == node {
@@ -276,7 +275,7 @@ func (s *server) down(node string) bool {
 	return false
 }
 
-// nameOf is a node as people know it.
+// nameOf returns the display name of a node.
 func (s *server) nameOf(node string) string {
 	for _, p := range s.Cluster.Peers() {
 		if p.ID == node && p.Hostname != "" {

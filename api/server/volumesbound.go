@@ -12,9 +12,9 @@ import (
 	"github.com/dhow-project/dhow/runtime"
 )
 
-// The manager that leads knows on which node each volume is that services use.
-// Who makes, fills or removes one tells it before a person has the answer: the
-// next command may start a service that needs the volume.
+// The leader records the node of each volume that services use. A handler that
+// creates, fills or removes a volume informs the leader before it responds, because
+// the next command may start a service that needs the volume.
 
 func (s *server) boundRoutes() {
 	const path = " /dhow/v1/volumes/{name}/node"
@@ -23,8 +23,8 @@ func (s *server) boundRoutes() {
 	s.onLeader("DELETE"+path, again, s.forgetVolume)
 }
 
-// getVolumeNode tells the node of a volume; with has it waits until that node is
-// known to have one of the name.
+// getVolumeNode returns the node of a volume. With the parameter has, it waits
+// until the leader knows that this node has the volume.
 func (s *server) getVolumeNode(w http.ResponseWriter, r *http.Request, m Manager) error {
 	name := r.PathValue("name")
 	if node := r.URL.Query().Get("has"); node != "" {
@@ -42,7 +42,7 @@ func (s *server) putVolumeNode(w http.ResponseWriter, r *http.Request, m Manager
 	return noContent(w, m.BindVolume(r.Context(), r.PathValue("name"), r.URL.Query().Get("node"), flag(r, "made")))
 }
 
-// forgetVolume drops a volume's node; when the request names one, only that.
+// forgetVolume unbinds a volume. If the request names a node, it unbinds it only from that node.
 func (s *server) forgetVolume(w http.ResponseWriter, r *http.Request, m Manager) error {
 	name, node := r.PathValue("name"), r.URL.Query().Get("node")
 	if node != "" && m.VolumeNode(name) != node {
@@ -51,8 +51,8 @@ func (s *server) forgetVolume(w http.ResponseWriter, r *http.Request, m Manager)
 	return noContent(w, m.ForgetVolume(r.Context(), name))
 }
 
-// askLeader has the manager that leads do something about a volume's node: here
-// when that is this one, else by a request. It waits for a leader for a while.
+// askLeader runs an operation on a volume's binding: directly if this node leads,
+// otherwise by a request to the leader. It waits a limited time for a leader.
 func (s *server) askLeader(ctx context.Context, method, name string, q url.Values, out any, here func(ctx context.Context, m Manager) error) error {
 	if s.Cluster == nil {
 		return nil
@@ -76,7 +76,7 @@ func (s *server) askLeader(ctx context.Context, method, name string, q url.Value
 	}
 }
 
-// definite reports whether the next leader would say the same.
+// definite reports whether another leader would return the same result.
 func definite(err error) bool {
 	for _, kind := range []error{runtime.ErrConflict, runtime.ErrInvalid, runtime.ErrNotFound, runtime.ErrForbidden, errNotYet} {
 		if errors.Is(err, kind) {
@@ -86,7 +86,7 @@ func definite(err error) bool {
 	return false
 }
 
-// forget has the leader forget that a volume was on a node; "": wherever it was.
+// forget unbinds a volume from a node, or from any node if node is empty.
 func (s *server) forget(ctx context.Context, name, node string) error {
 	err := s.askLeader(context.WithoutCancel(ctx), http.MethodDelete, name, url.Values{"node": {node}}, nil, func(ctx context.Context, m Manager) error {
 		if node != "" && m.VolumeNode(name) != node {
@@ -103,7 +103,7 @@ func (s *server) forget(ctx context.Context, name, node string) error {
 // boundTo is the node of a volume that services use; "": none.
 func (s *server) boundTo(ctx context.Context, name string) (string, error) {
 	if _, known := s.Cluster.Leader(); !known {
-		return "", nil // nobody is waited for to read
+		return "", nil // a read does not wait for a leader
 	}
 	var at api.VolumePlace
 	err := s.askLeader(ctx, http.MethodGet, name, nil, &at, func(_ context.Context, m Manager) error {
@@ -113,8 +113,8 @@ func (s *server) boundTo(ctx context.Context, name string) (string, error) {
 	return at.Node, err
 }
 
-// bind has the leader know that a volume's content was brought to a node. What
-// comes back is for the person: the volume is whole, whoever knows of it.
+// bind tells the leader that a volume's content is now on a node. The warnings are
+// for the user: the volume is complete even if the leader was not reached.
 func (s *server) bind(ctx context.Context, name string, at site) (warnings []string, err error) {
 	if s.Cluster == nil {
 		return nil, nil
@@ -137,8 +137,8 @@ func (s *server) bind(ctx context.Context, name string, at site) (warnings []str
 	return []string{fmt.Sprintf("the managers may not know yet that volume %s is on %s: %v", name, s.hostOf(at), err)}, nil
 }
 
-// claim has the leader know that this node is about to make a volume. Only that
-// another node has it keeps it from that.
+// claim tells the leader that this node is about to create a volume. It fails only
+// if another node has the volume.
 func (s *server) claim(ctx context.Context, name string) error {
 	if _, known := s.Cluster.Leader(); !known {
 		return nil
@@ -154,7 +154,7 @@ func (s *server) claim(ctx context.Context, name string) error {
 	return err
 }
 
-// hostOf is the node of a site as people know it.
+// hostOf returns the display name of a site's node.
 func (s *server) hostOf(at site) string {
 	if at.node == "" {
 		return "node " + s.Facts.Hostname
@@ -171,8 +171,8 @@ func (s *server) unmake(ctx context.Context, name string, at site) error {
 	return s.Volumes.Remove(ctx, name, true)
 }
 
-// await returns when the leader knows that a node has a volume, or after a
-// moment: the volume is there all the same.
+// await waits briefly until the leader knows that a node has a volume. A timeout is
+// not an error, because the volume exists either way.
 func (s *server) await(ctx context.Context, name, node string) {
 	if _, known := s.Cluster.Leader(); !known || len(s.Cluster.Peers()) == 0 {
 		return

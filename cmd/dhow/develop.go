@@ -79,7 +79,7 @@ type session struct {
 	tree  *treewatch.Watcher
 }
 
-// newSession begins to watch: what changes from now on is not lost.
+// newSession starts watching, so that no later change is missed.
 func (a *app) newSession(p *compose.Project) (*session, error) {
 	var list []develop.Service
 	for _, name := range p.Stack.ServiceNames() {
@@ -94,8 +94,8 @@ func (a *app) newSession(p *compose.Project) (*session, error) {
 			}
 			s.Context, s.Ignored = b.Context, ignored
 			if b.Inline == "" && slices.ContainsFunc(s.Watch, func(w stack.Watch) bool { return w.Action == stack.WatchRebuild }) {
-				// Who mends a mistake in the Dockerfile waits for the next build. It has no
-				// patterns: many a .dockerignore leaves it out.
+				// A change to the Dockerfile must trigger a rebuild. This rule has no ignore
+				// patterns, because a .dockerignore often excludes the Dockerfile.
 				rebuild := stack.Watch{Path: dockerfile.Path(b.Context, b.Dockerfile), Action: stack.WatchRebuild}
 				list = append(list, develop.Service{Name: name, Watch: []stack.Watch{rebuild}})
 			}
@@ -119,7 +119,7 @@ func (a *app) newSession(p *compose.Project) (*session, error) {
 // Close ends the watch of the files.
 func (s *session) Close() { _ = s.tree.Close() } // it is only read
 
-// unmounted leaves out rules that bring files where they are already, by a bind mount.
+// unmounted drops the rules whose files a bind mount already provides.
 func (a *app) unmounted(s stack.Service, rules []stack.Watch) []stack.Watch {
 	return slices.DeleteFunc(slices.Clone(rules), func(w stack.Watch) bool {
 		mounted := slices.ContainsFunc(s.Container.Mounts, func(m stack.Mount) bool {
@@ -168,8 +168,8 @@ func (s *session) name(path string) string {
 	return plain.Line(path)
 }
 
-// follow tells of the stack's containers until ctx ends. A daemon or a stack that
-// is away may come again.
+// follow sends the stack's containers until ctx ends. It keeps trying while the
+// daemon or the stack is missing.
 func (s *session) follow(ctx context.Context, c *client.Client, to chan<- []develop.Container) {
 	away := false
 	for {
@@ -214,7 +214,7 @@ func developedContainers(st api.StackStatus) []develop.Container {
 	return out
 }
 
-// developed is the daemon as a session needs it.
+// developed adapts the daemon's client for a session.
 type developed struct {
 	*session
 	client *client.Client
