@@ -6,4 +6,6 @@
 //
 // The command line and GET /dhow/v1/stacks/{name}/wait both call Wait. It uses
 // only requests that every released daemon answers.
+//
+// [ChooseRollback] picks the revision that a rollback restores by default.
 package rollout

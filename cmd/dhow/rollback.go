@@ -2,12 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/dhow-project/dhow/api"
+	"github.com/dhow-project/dhow/api/rollout"
 )
 
 type rollbackFlags struct {
@@ -45,17 +45,9 @@ func (a *app) rollback(ctx context.Context, f rollbackFlags, args []string) erro
 		return err
 	}
 	if f.to == 0 {
-		to, passed, err := before(revs)
-		if err == nil && to > origin(revs, revs[0].Number) {
-			say(a.err, "note: nothing that ran is older: this brings revision %d back, which the last rollback has left\n", to)
-		}
-		for _, r := range passed {
-			say(a.err, "note: revision %d is passed over, it never came up: %s\n", r.Number, r.Result+suffix(": ", r.Message))
-		}
-		if err != nil {
+		if f.to, err = a.rollbackTarget(revs); err != nil {
 			return fmt.Errorf("stack %s: %w", name, err)
 		}
-		f.to = to
 	}
 	res, err := c.Rollback(ctx, name, api.RollbackRequest{To: f.to, DryRun: f.dryRun, Grace: f.grace.value()})
 	if err != nil {
@@ -75,44 +67,17 @@ func (a *app) rollback(ctx context.Context, f rollbackFlags, args []string) erro
 	return a.await(ctx, c, w)
 }
 
-// before returns the last completed revision older than the current one, which may
-// itself restore an older revision. passed are the skipped ones that never came up.
-// If nothing older completed, it returns a completed revision that a rollback
-// abandoned. revs begin with the newest.
-func before(revs []api.Revision) (number uint64, passed []api.Revision, err error) {
-	if len(revs) == 0 {
-		return 0, nil, errors.New("its history has no revision to go back to")
+// rollbackTarget returns the default revision and explains a surprising choice.
+func (a *app) rollbackTarget(revs []api.Revision) (uint64, error) {
+	target, err := rollout.ChooseRollback(revs)
+	if target.Forward {
+		say(a.err, "note: nothing that ran is older: this brings revision %d back, which the last rollback has left\n", target.Revision)
 	}
-	now := origin(revs, revs[0].Number)
-	var newest uint64 // not counting the current one
-	for _, r := range revs[1:] {
-		newest = max(newest, r.Number)
-		switch {
-		case r.Number >= now:
-		case r.Result == "completed":
-			return r.Number, passed, nil
-		default:
-			passed = append(passed, r)
-		}
+	for _, r := range target.Skipped {
+		say(a.err, "note: revision %d is passed over, it never came up: %s\n", r.Number, r.Result+suffix(": ", r.Message))
 	}
-	for _, r := range revs[1:] {
-		if r.Number > now && r.Result == "completed" && origin(revs, r.Number) != now {
-			return r.Number, passed, nil
-		}
+	if err != nil && len(revs) > 1 {
+		return 0, hinted{err, fmt.Sprintf("dhow history, then dhow rollback --to NUMBER, such as %d", revs[1].Number)}
 	}
-	err = errors.New("its history has no earlier revision that ran")
-	if newest > 0 {
-		return 0, passed, hinted{err, fmt.Sprintf("dhow history, then dhow rollback --to NUMBER, such as %d", newest)}
-	}
-	return 0, passed, err
-}
-
-// origin follows a chain of rollbacks to the revision that was first applied.
-func origin(revs []api.Revision, number uint64) uint64 {
-	for _, r := range revs { // the newest first: each refers to an older one
-		if r.Number == number && r.Back != 0 {
-			number = r.Back
-		}
-	}
-	return number
+	return target.Revision, err
 }

@@ -1,4 +1,4 @@
-package main
+package rollout
 
 import (
 	"testing"
@@ -26,7 +26,8 @@ func TestRollbackGoesToWhatRan(t *testing.T) {
 		{"back to one that was itself brought back", []api.Revision{ran(5, 3), ran(4, 0), ran(3, 1), ran(2, 0), ran(1, 0)}, 4, 0},
 		{"none ran", []api.Revision{ran(2, 0), never(1)}, 0, 1},
 	} {
-		got, passed, err := before(c.revs)
+		target, err := ChooseRollback(c.revs)
+		got, passed := target.Revision, target.Skipped
 		if got != c.want || len(passed) != c.passed || (err == nil) != (c.want != 0) {
 			t.Errorf("%s: %d, %d passed over, %v; want %d, %d", c.name, got, len(passed), err, c.want, c.passed)
 		}
