@@ -171,19 +171,25 @@ func (s *server) receiveVolume(w http.ResponseWriter, r *http.Request) error {
 	return ok(w, res)
 }
 
+// transferParams returns the site and mode of an export or import. The site must pass check.
+func (s *server) transferParams(r *http.Request, name string, check func(site, string) error) (site, backup.Mode, error) {
+	mode, err := backupMode(api.BackupMode(r.URL.Query().Get("mode")))
+	if err != nil {
+		return site{}, mode, err
+	}
+	at, err := s.volumeSite(r, name, r.Header.Get(api.NodeHeader))
+	if err != nil {
+		return at, mode, err
+	}
+	return at, mode, check(at, name)
+}
+
 // exportVolume streams tar and zstd, and what could not be kept as it was after
 // that. What fails before the first byte is a plain error; later the connection
 // is cut, which clients see as a short body.
 func (s *server) exportVolume(w http.ResponseWriter, r *http.Request) error {
 	name := r.PathValue("name")
-	mode, err := backupMode(api.BackupMode(r.URL.Query().Get("mode")))
-	if err != nil {
-		return err
-	}
-	at, err := s.volumeSite(r, name, r.Header.Get(api.NodeHeader))
-	if err == nil {
-		err = at.must(name)
-	}
+	at, mode, err := s.transferParams(r, name, site.must)
 	if err != nil {
 		return err
 	}
@@ -206,14 +212,7 @@ func (s *server) exportVolume(w http.ResponseWriter, r *http.Request) error {
 
 func (s *server) importVolume(w http.ResponseWriter, r *http.Request) error {
 	name := r.PathValue("name")
-	mode, err := backupMode(api.BackupMode(r.URL.Query().Get("mode")))
-	if err != nil {
-		return err
-	}
-	at, err := s.volumeSite(r, name, r.Header.Get(api.NodeHeader))
-	if err == nil {
-		err = at.mayMake(name)
-	}
+	at, mode, err := s.transferParams(r, name, site.mayMake)
 	if err != nil {
 		return err
 	}
