@@ -60,6 +60,11 @@ func (w *writer) update(ctx context.Context, decide func(*state.Snapshot) ([]sta
 		return err
 	}
 	defer w.Unlock()
+	return w.updateLocked(ctx, decide)
+}
+
+// updateLocked is update for a caller that holds the write lock.
+func (w *writer) updateLocked(ctx context.Context, decide func(*state.Snapshot) ([]state.Change, error)) error {
 	changes, err := decide(w.store.Snapshot())
 	if err != nil {
 		return err
