@@ -79,15 +79,15 @@ func (c *Cluster) Containers(ctx context.Context, sel Selector) ([]Container, er
 	return list, err
 }
 
-// list is Containers, and also reports whether every node answered.
-func (c *Cluster) list(ctx context.Context, sel Selector) (list []Container, complete bool, err error) {
+// list is Containers, and also returns the nodes that did not answer.
+func (c *Cluster) list(ctx context.Context, sel Selector) (list []Container, absent []api.Missing, err error) {
 	labels := []string{LabelStack + "=" + sel.Stack}
 	if sel.OneOffs == OnlyOneOffs {
 		labels = append(labels, LabelOneOff+"=True")
 	}
 	found, absent, err := c.daemon.ContainersEverywhere(ctx, client.ListOptions{All: sel.Stopped, Filters: client.Filters{"label": labels}})
 	if err != nil {
-		return nil, false, err
+		return nil, nil, err
 	}
 	list = make([]Container, len(found))
 	for i, ct := range found {
@@ -101,7 +101,7 @@ func (c *Cluster) list(ctx context.Context, sel Selector) (list []Container, com
 		return !selected(sel.Services, ct.Service()) || ct.OneOff() && sel.OneOffs == WithoutOneOffs
 	})
 	slices.SortFunc(list, compareContainers)
-	return list, len(absent) == 0, nil
+	return list, absent, nil
 }
 
 func compareContainers(a, b Container) int {

@@ -25,6 +25,14 @@ type EventOptions struct {
 	Filters  client.Filters // those of Docker's GET /events
 	Since    time.Time      // zero: now
 	Until    time.Time      // zero: no end
+
+	// Unsorted delivers past events as they arrive, so no node waits for another.
+	Unsorted bool
+
+	// CatchUp resumes each node's stream until a request made after Until has
+	// succeeded. A node that shuts down or drops a slow reader ends its stream
+	// just as it does at Until. CatchUp needs Since and Until.
+	CatchUp bool
 }
 
 // Events calls each with the events of all nodes, one call at a time, and stops at
@@ -38,7 +46,7 @@ func (c *Cluster) Events(ctx context.Context, opt EventOptions, each func(api.Ev
 	}
 	since, now := opt.Since, time.Now()
 	r.several.Store(len(peers) > 1)
-	if len(peers) > 1 && since.Before(now) { // one node sends its history in order by itself
+	if len(peers) > 1 && !opt.Unsorted && since.Before(now) { // one node sends its history in order by itself
 		if !opt.Until.IsZero() && !opt.Until.After(now) {
 			return r.history(ctx, peers, opt.Until)
 		}
@@ -112,14 +120,18 @@ func (r *eventReader) live(ctx context.Context, peers []api.Peer, since time.Tim
 	g, ctx := errgroup.WithContext(ctx)
 	discovery, stop := context.WithCancel(ctx)
 	defer stop()
-	known := map[string]bool{}
+	cursors := map[string]*eventCursor{} // by node ID
 	start := func(p api.Peer, since time.Time) {
-		known[p.ID] = true
+		cur := cmp.Or(cursors[p.ID], &eventCursor{since: since})
+		cursors[p.ID] = cur
+		if !cur.held.CompareAndSwap(false, true) {
+			return
+		}
 		g.Go(func() error {
 			if p.Self {
 				defer stop()
 			}
-			return r.follow(ctx, p, since)
+			return r.follow(ctx, p, cur)
 		})
 	}
 	for _, p := range peers {
@@ -129,7 +141,7 @@ func (r *eventReader) live(ctx context.Context, peers []api.Peer, since time.Tim
 	for sleep(discovery, discoveryInterval) {
 		peers, _ := r.cluster.daemon.Peers(discovery) // after an error the next round asks again
 		for _, p := range peers {
-			if !p.Self && !known[p.ID] {
+			if !p.Self {
 				r.several.Store(true)
 				start(p, since)
 			}
@@ -138,20 +150,40 @@ func (r *eventReader) live(ctx context.Context, peers []api.Peer, since time.Tim
 	return g.Wait()
 }
 
+// eventCursor is the read position in the events of one node.
+type eventCursor struct {
+	held  atomic.Bool // a goroutine follows the node, or has read it to the end
+	since time.Time   // owned by that goroutine
+}
+
+// expired reports whether Until has passed.
+func (r *eventReader) expired() bool {
+	return !r.opt.Until.IsZero() && !time.Now().Before(r.opt.Until)
+}
+
 // follow delivers the events of one node and resumes after its outages.
-func (r *eventReader) follow(ctx context.Context, p api.Peer, since time.Time) error {
+func (r *eventReader) follow(ctx context.Context, p api.Peer, cur *eventCursor) error {
 	for {
-		err := r.read(ctx, p, since, r.opt.Until, func(e api.EventMessage) error {
-			since = time.Unix(0, e.TimeNano+1)
+		opened := time.Now()
+		err := r.read(ctx, p, cur.since, r.opt.Until, func(e api.EventMessage) error {
+			cur.since = time.Unix(0, e.TimeNano+1)
 			r.cluster.recovered(p.ID)
 			return r.deliver(e)
 		})
-		expired := !r.opt.Until.IsZero() && !time.Now().Before(r.opt.Until)
+		expired := r.expired()
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case !p.Self && client.IsNotFound(err): // the node was removed from the cluster
+		case !p.Self && client.IsNotFound(err):
+			// The node was removed, or the daemon does not know it yet.
+			// Discovery resumes here if the node is listed again.
+			cur.since = cmp.Or(cur.since, opened)
+			cur.held.Store(false)
 			return nil
+		case err == nil && r.opt.CatchUp && opened.Before(r.opt.Until) && !cur.since.After(r.opt.Until):
+			if expired {
+				continue
+			}
 		case err == nil && r.opt.Until.IsZero() && r.several.Load(): // the node shuts down, or has dropped a slow reader
 		case !r.cluster.PeerLost(p, err):
 			return err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dhow-project/dhow/api"
+	"github.com/dhow-project/dhow/stack"
 )
 
 // start runs read in the background. expect checks what it delivers next,
@@ -46,8 +47,12 @@ func startLogs(t *testing.T, d Daemon, opt LogOptions) func(...string) {
 }
 
 func startEvents(ctx context.Context, t *testing.T, d Daemon, until time.Time) func(...string) {
+	return startEventsWith(ctx, t, d, EventOptions{Since: time.Unix(1, 0), Until: until})
+}
+
+func startEventsWith(ctx context.Context, t *testing.T, d Daemon, opt EventOptions) func(...string) {
 	return start(t, d, func(c *Cluster, out chan<- string) error {
-		return c.Events(ctx, EventOptions{Since: time.Unix(1, 0), Until: until}, func(e api.EventMessage) error {
+		return c.Events(ctx, opt, func(e api.EventMessage) error {
 			out <- e.ID + "@" + e.Actor.Attributes["node"]
 			return nil
 		})
@@ -89,6 +94,20 @@ func TestLogsResumeWithoutGapOrRepetition(t *testing.T) {
 		d.edit(node, exit)
 	}
 	expect("end: <nil>")
+}
+
+func TestCursorsOfRemovedContainersAreFreed(t *testing.T) {
+	d := newFakeDaemon()
+	d.edit("a", exit)
+	d.edit("b", cutOff)
+	f := &follower{cluster: New(d, nil), cursors: map[string]*cursor{}}
+	for id, node := range map[string]string{"a": "a", "b": "b", "removed": "a"} {
+		f.cursors[id] = &cursor{container: Container{Node: api.NodeRef{ID: node}}}
+	}
+	err := f.update(t.Context(), api.StackStatus{Tasks: []stack.Task{{ID: "new"}}})
+	if err != nil || len(f.cursors) != 2 || f.cursors["removed"] != nil {
+		t.Errorf("cursors %v: %v", f.cursors, err)
+	}
 }
 
 func TestEventsFollowTheMembership(t *testing.T) {

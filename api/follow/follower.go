@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -67,13 +68,14 @@ func (c *Cluster) followLogs(ctx context.Context, list []Container, opt LogOptio
 // update handles one status of the stack.
 func (f *follower) update(ctx context.Context, st api.StackStatus) error {
 	if current := fingerprint(st, f.opt.Services); current != f.listed {
-		list, complete, err := f.cluster.list(ctx, Selector{Stack: f.opt.Stack, Services: f.opt.Services, Stopped: true})
+		list, absent, err := f.cluster.list(ctx, Selector{Stack: f.opt.Stack, Services: f.opt.Services, Stopped: true})
 		if err != nil {
 			return err
 		}
 		f.ensureStreams(ctx, list, st)
+		f.prune(list, absent, st)
 		f.listed = ""
-		if complete {
+		if len(absent) == 0 {
 			f.listed = current
 		}
 	}
@@ -104,6 +106,21 @@ func (f *follower) ensureStreams(ctx context.Context, list []Container, st api.S
 			f.group.Go(func() error { return f.stream(ctx, cur) })
 		}
 	}
+}
+
+// prune frees the cursors of removed containers. It keeps those on absent nodes,
+// whose output would otherwise be repeated when the node returns.
+func (f *follower) prune(list []Container, absent []api.Missing, st api.StackStatus) {
+	exists := map[string]bool{}
+	for i := range list {
+		exists[list[i].ID] = true
+	}
+	for i := range st.Tasks {
+		exists[st.Tasks[i].Status.ContainerID] = true
+	}
+	maps.DeleteFunc(f.cursors, func(id string, cur *cursor) bool {
+		return !exists[id] && !slices.ContainsFunc(absent, func(m api.Missing) bool { return m.Node == cur.container.Node.ID })
+	})
 }
 
 // firstRequest returns the options for a container that the first list lacked. A

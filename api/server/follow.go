@@ -82,8 +82,9 @@ func clusterEvents(w http.ResponseWriter, r *http.Request, self *client.Client) 
 	out := &jsonStream{w: w}
 	if now := time.Now(); until.IsZero() || until.After(now) {
 		if since.IsZero() {
-			opt.Since = now // the headers go out before the nodes are asked
+			opt.Since, opt.Unsorted = now, true // the headers go out before the nodes are asked
 		}
+		opt.CatchUp = !until.IsZero()
 		out.begin()
 	}
 	err = follow.New(self, out.missing).Events(r.Context(), opt, func(e api.EventMessage) error { return out.send(e) })
