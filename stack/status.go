@@ -39,6 +39,10 @@ type ServiceStatus struct {
 	Ready     bool    `json:"ready"`             // all wanted tasks are of the current version and healthy, or completed
 	Message   string  `json:"message,omitempty"` // what it waits for, or why it failed
 
+	// Removing means that the service is leaving the stack. Desired is also "remove"
+	// for a service that only loses its containers. Older leaders never set Removing.
+	Removing bool `json:"removing,omitempty"`
+
 	Update *UpdateStatus `json:"update,omitempty"` // of the last update; nil: there has been none
 
 	Addresses []TaskAddress `json:"addresses,omitempty"` // virtual ones, by network

@@ -27,6 +27,9 @@ func (t Target) Covers(service string) bool {
 	return len(t.Services) == 0 || slices.Contains(t.Services, service)
 }
 
+// StackGone reports whether the target is the removal of the whole stack.
+func (t Target) StackGone() bool { return t.Goal == api.GoalGone && len(t.Services) == 0 }
+
 // Verdict is the judgement of one service.
 type Verdict struct {
 	api.ServiceReadiness
@@ -52,11 +55,13 @@ func Judge(st api.StackStatus, target Target, timers Timers, now time.Time) Repo
 }
 
 // Check judges a single status. It has no earlier observations, so it takes the
-// age of a task's state from the clock of the task's node.
+// age of a task's state from the clock of the task's node. If that clock differs
+// from now, a task may settle early, or count as unsettled for up to two seconds
+// when now reaches the time of its report. [Judge] has neither limit.
 func Check(st api.StackStatus, target Target, now time.Time) api.Readiness {
-	j := judge{Target: target, status: st, single: true, clock: clock{now: now, previous: reportedTimers(st.Tasks), next: Timers{}}}
+	j := judge{Target: target, status: st, single: true, clock: clock{now: now, previous: reportedTimers(st.Tasks, now), next: Timers{}}}
 	r := j.report().Readiness()
-	if st.Removing && target.Goal.Deploys() {
+	if st.Removing && target.Goal.Deploys() || target.StackGone() {
 		r.Ready = false
 	}
 	return r

@@ -52,6 +52,7 @@ func several(st *api.StackStatus)    { st.Several = true }
 func removing(st *api.StackStatus)   { st.Removing = true }
 func stopped(st *api.StackStatus)    { st.Services[0].Desired = stack.DesiredStop }
 func dropped(st *api.StackStatus)    { st.Services[0].Desired = stack.DesiredRemove }
+func leaving(st *api.StackStatus)    { st.Services[0].Removing = true }
 func draining(st *api.StackStatus)   { st.Services[0].Moving = 1 }
 func outdated(st *api.StackStatus)   { st.Tasks[0].Version = 1 }
 func restarting(st *api.StackStatus) { st.Tasks[0].Wanted = 1 }
@@ -128,7 +129,10 @@ func TestJudge(t *testing.T) {
 		{"idle is allowed", Target{Goal: api.GoalRunning, AllowIdle: true}, with(web(created), stopped), "ready: stopped"},
 		{"another service", Target{Goal: api.GoalRunning, Services: []string{"db"}}, web(crashed), ""},
 		{"orphan", Target{Goal: api.GoalRunning, Services: []string{"db"}}, with(web(running), dropped), "waiting: removing"},
-		{"orphan without containers", run, with(web(), dropped), ""},
+		{"orphan without containers", run, with(web(), dropped, leaving), ""},
+		{"orphan of an older leader", run, with(web(running), dropped), "waiting: removing"},
+		{"containers were removed", run, with(web(), dropped), "failed: was removed meanwhile"},
+		{"removed containers are allowed", Target{Goal: api.GoalRunning, AllowIdle: true}, with(web(), dropped), "ready: removed"},
 
 		{"update is monitored", updating(&stack.UpdateRule{Monitor: 1}), with(web(healthy), update(stack.Updating, "")), "waiting: updating 0/1"},
 		{"managers judge a failure", updating(&stack.UpdateRule{}), with(web(crashed), update(stack.Updating, "")), "waiting: updating 0/1: ended with exit code 3"},
@@ -171,6 +175,9 @@ func TestCheck(t *testing.T) {
 	}{
 		{web(running), 0, "false waiting: waiting"},
 		{web(running), settleTime, "true ready: healthy"},
+		{web(running), -time.Millisecond, "false waiting: waiting"},
+		{web(running), -time.Hour, "true ready: healthy"}, // the node's clock is ahead
+		{with(web(), dropped), 0, "false failed: removed"},
 		{with(web(created), stopped), 0, "false failed: stopped"},
 		{with(web(), dropped, removing), 0, "false "},
 	} {

@@ -28,7 +28,7 @@ func (j *judge) report() Report {
 	var verdicts []Verdict
 	for _, s := range j.status.Services {
 		switch {
-		case j.orphan(s):
+		case j.orphan(s, tasks[s.Name]):
 			if j.placed(tasks[s.Name]) > 0 {
 				verdicts = append(verdicts, verdict(s, api.PhaseWaiting, "removing"))
 			}
@@ -41,11 +41,14 @@ func (j *judge) report() Report {
 
 // orphan reports whether s is being removed and the target does not ask for it.
 // A deployment is complete only when the containers of its orphans are gone.
-func (j *judge) orphan(s api.ServiceStatus) bool {
+func (j *judge) orphan(s api.ServiceStatus, tasks []*stack.Task) bool {
 	if !j.Goal.Deploys() || s.Desired != stack.DesiredRemove {
 		return false
 	}
-	return !j.Covers(s.Name) || len(j.Services) == 0 && !j.AllowIdle
+	// An older leader does not set s.Removing, so any service that still has
+	// containers may turn out to be leaving.
+	leaving := s.Removing || j.status.Removing || j.placed(tasks) > 0
+	return !j.Covers(s.Name) || leaving && len(j.Services) == 0 && !j.AllowIdle
 }
 
 func (j *judge) service(s api.ServiceStatus, n tally) Verdict {

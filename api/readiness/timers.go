@@ -21,11 +21,17 @@ type timerKey struct {
 }
 
 // reportedTimers starts the timer of each task at the time of its last report.
-func reportedTimers(tasks []stack.Task) Timers {
+// A report from well in the future has an unknown age. It counts as settled,
+// because the task would otherwise wait for as long as its node's clock is ahead.
+func reportedTimers(tasks []stack.Task, now time.Time) Timers {
 	timers := make(Timers, len(tasks))
 	for i := range tasks {
 		t := &tasks[i]
-		timers[timerKey{t.ID, t.Status.State}] = t.Status.Time
+		since := t.Status.Time
+		if since.Sub(now) > settleTime {
+			since = now.Add(-settleTime)
+		}
+		timers[timerKey{t.ID, t.Status.State}] = since
 	}
 	return timers
 }

@@ -26,7 +26,7 @@ func (w *waiter) superseded(how string) error {
 // checkSuperseded returns an error if st shows a request that overrides the awaited one.
 func (w *waiter) checkSuperseded(ctx context.Context, st api.StackStatus) error {
 	switch {
-	case w.Goal == api.GoalGone && len(w.Services) == 0 && !st.Removing:
+	case w.StackGone() && !st.Removing && (w.removing || !w.AwaitRemoval):
 		return w.superseded("brought up again")
 	case !w.Goal.Deploys():
 		return nil

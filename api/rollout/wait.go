@@ -33,6 +33,10 @@ type Options struct {
 	// failed service nor a later revision is an error then.
 	KeepGoing bool
 
+	// AwaitRemoval is for a caller that waits for a stack to be gone but has not
+	// removed it. Without it, a stack that is not being removed supersedes the wait.
+	AwaitRemoval bool
+
 	// The callbacks are optional and run on the caller's goroutine.
 	OnProgress   func(api.Readiness)    // for the first judgement and each that differs from the last
 	OnSuperseded func(*SupersededError) // with KeepGoing, in place of the error
@@ -79,6 +83,7 @@ type waiter struct {
 	report   readiness.Report  // the last judgement
 	progress *api.Readiness    // the last value passed to OnProgress
 	outputs  map[string]Output // by service: of its first failed task
+	removing bool              // the last status showed the stack being removed
 }
 
 // step judges one status and reports whether the wait is over.
@@ -88,6 +93,10 @@ func (w *waiter) step(ctx context.Context, st api.StackStatus) (done bool, err e
 	}
 	w.report = readiness.Judge(st, w.Target, w.report.Timers, time.Now())
 	w.publish(w.report.Readiness())
+	w.removing = st.Removing
+	if w.AwaitRemoval && w.StackGone() {
+		return false, nil // a stack without services still exists; the watch ends when it is gone
+	}
 	if w.KeepGoing {
 		return w.report.Decided(), nil
 	}

@@ -118,3 +118,21 @@ func TestWait(t *testing.T) {
 		})
 	}
 }
+
+func TestWaitUntilTheStackIsGone(t *testing.T) {
+	up, removing, empty := parse("running"), parse("running removing"), api.StackStatus{}
+	for name, tc := range map[string]struct {
+		statuses          []api.StackStatus
+		await, superseded bool
+	}{
+		"before the removal":            {[]api.StackStatus{up, up, removing}, true, false},
+		"removal is undone":             {[]api.StackStatus{empty, removing, up}, true, true},
+		"own removal is already undone": {[]api.StackStatus{up}, false, true},
+	} {
+		opt := Options{Stack: "shop", Target: readiness.Target{Goal: api.GoalGone}, AwaitRemoval: tc.await}
+		err := Wait(t.Context(), recording{tc.statuses, &client.Error{Status: 404}}, opt)
+		if (err != nil) != tc.superseded {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

@@ -60,6 +60,22 @@ func TestLoopbackRoutesCheckTheirRequests(t *testing.T) {
 	}
 }
 
+func TestReadyWithGoalGone(t *testing.T) {
+	w := newWorld(t)
+	applied(t, w.stacks, "shop", "/")
+	for path, want := range map[string]bool{
+		"none/ready?goal=gone":               true,
+		"shop/ready?goal=gone":               false,
+		"shop/ready?goal=gone&services=none": true,
+	} {
+		var got api.Readiness
+		w.get(t, "/dhow/v1/stacks/"+path, 200, &got)
+		if got.Ready != want {
+			t.Errorf("%s: %+v", path, got)
+		}
+	}
+}
+
 func TestLoopbackStreamsEndWithTheirClient(t *testing.T) {
 	w := newWorld(t)
 	applied(t, w.stacks, "shop", "/")

@@ -27,7 +27,14 @@ func stackReady(w http.ResponseWriter, r *http.Request, self *client.Client) err
 	if err != nil {
 		return err
 	}
-	st, err := stackWith(r, self, target.Services)
+	required := target.Services
+	if target.Goal == api.GoalGone {
+		required = nil
+	}
+	st, err := stackWith(r, self, required)
+	if target.Goal == api.GoalGone && client.IsNotFound(err) {
+		return ok(w, readiness.Report{}.Readiness())
+	}
 	if err != nil {
 		return err
 	}
@@ -71,7 +78,7 @@ func waitStack(w http.ResponseWriter, r *http.Request, self *client.Client) erro
 }
 
 func waitOptions(r *http.Request, self *client.Client) (opt rollout.Options, err error) {
-	opt.Stack = r.PathValue("name")
+	opt.Stack, opt.AwaitRemoval = r.PathValue("name"), true
 	if opt.Target, err = targetParams(r); err != nil {
 		return opt, err
 	}

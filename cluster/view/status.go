@@ -71,7 +71,7 @@ func serviceStatus(snap *state.Snapshot, sv *state.Service) stack.ServiceStatus 
 		Version: sv.Version, Hash: sv.Hash, Wanted: wantedTasks(snap, sv), Update: sv.Update, Addresses: sv.Addresses, Ports: sv.Ports,
 	}
 	if sv.Removing {
-		st.Desired = stack.DesiredRemove
+		st.Desired, st.Removing = stack.DesiredRemove, true
 	}
 	st.Message = sv.Spec.Unkept()
 	ready, old := 0, 0

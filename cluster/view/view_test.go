@@ -124,3 +124,15 @@ func TestPublishedPortsWaitForTheirAllocation(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestStatusTellsALeavingServiceFromOneWithoutContainers(t *testing.T) {
+	for _, leaving := range []bool{false, true} {
+		s := shop(t)
+		sv := *s.Snapshot().Service("my-shop", "web-app")
+		sv.Desired, sv.Removing = stack.DesiredRemove, leaving
+		st, err := view.Stack(apply(t, s, state.Change{Service: &state.ServiceChange{Service: sv}}), "my-shop")
+		if err != nil || st.Services[0].Removing != leaving {
+			t.Errorf("leaving %t: %+v, %v", leaving, st.Services, err)
+		}
+	}
+}
