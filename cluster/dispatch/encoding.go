@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -36,7 +35,7 @@ func encodeChecksums(h *hello, tables map[tableID]table, stale bool) {
 
 // decodeChecksums is the inverse of encodeChecksums. The records have no values.
 func decodeChecksums(h *hello) (ownTables, map[tableID]digest) {
-	own := ownTables{mapValues(h.Tasks, func(sum uint64) record { return record{sum: sum} }), make(table, len(h.Specs))}
+	own := ownTables{mapValues(h.Tasks, func(sum uint64) taskSummary { return taskSummary{sum: sum} }), make(table, len(h.Specs))}
 	for _, ref := range h.Specs {
 		own.specs[ref] = record{}
 	}
@@ -74,7 +73,7 @@ func (b batch) encode(index uint64, limit int) []*update {
 		return parts[len(parts)-1]
 	}
 	const framing = 48 // bytes of JSON around a record or a table
-	for _, id := range slices.SortedFunc(maps.Keys(b), func(x, y tableID) int { return cmp.Compare(x.kind, y.kind) }) {
+	for _, id := range slices.SortedFunc(maps.Keys(b), tableID.compare) {
 		d := b[id]
 		reserve(len(id.topic)+4*len(d.cleared)+framing).begin(id, d)
 		for _, key := range d.deleted {

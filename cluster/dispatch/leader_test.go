@@ -262,7 +262,8 @@ func TestANodeGainsAndLosesTheLeadership(t *testing.T) {
 		stop := w.lead(leader, core)
 		eventually(t, "a batch from "+leader, func() bool { return c.Leader() == leader && c.View().Port == i+1 })
 		service := c.Assignments("n")[1].Service
-		if first = cmp.Or(first, service); service != first {
+		first = cmp.Or(first, service)
+		if service != first {
 			t.Errorf("%s sent a spec that the node had", leader)
 		}
 		stop()

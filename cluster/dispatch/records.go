@@ -121,6 +121,14 @@ func (rt recordType[T]) split(into table, list []T) {
 // patch brings a list up to date with the changed keys of t, which are sorted,
 // and reports whether it differs. It copies the list, which readers may hold.
 func (rt recordType[T]) patch(list *[]T, t table, changed []string) bool {
+	return rt.patchFunc(list, changed, func(key string) (T, bool) {
+		v, ok := t[key].value.(T)
+		return v, ok
+	})
+}
+
+// patchFunc is like patch, but gets the new values from lookup.
+func (rt recordType[T]) patchFunc(list *[]T, changed []string, lookup func(key string) (T, bool)) bool {
 	var out []T
 	rest := *list
 	for _, key := range changed {
@@ -129,8 +137,8 @@ func (rt recordType[T]) patch(list *[]T, t table, changed []string) bool {
 			continue
 		}
 		i, had := rt.find(rest, name)
-		v, has := t[key].value.(T)
-		if had == has && (!has || reflect.DeepEqual(rest[i], t[key].value)) {
+		v, has := lookup(key)
+		if had == has && (!has || reflect.DeepEqual(rest[i], v)) {
 			continue
 		}
 		if out == nil {
@@ -147,7 +155,8 @@ func (rt recordType[T]) patch(list *[]T, t table, changed []string) bool {
 	if out == nil {
 		return false
 	}
-	if *list = slices.Clip(append(out, rest...)); len(*list) == 0 {
+	*list = slices.Clip(append(out, rest...))
+	if len(*list) == 0 {
 		*list = nil
 	}
 	return true

@@ -15,7 +15,8 @@ import (
 )
 
 // spec is the value of a record in the specs table: immutable content that
-// tasks refer to by its hash.
+// tasks refer to by its hash. Its JSON is not kept, because encoding/json takes
+// about as long to validate a RawMessage as to encode the value again.
 type spec struct {
 	Ref   string `json:"ref"`
 	Kind  string `json:"kind"`

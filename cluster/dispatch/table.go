@@ -1,12 +1,14 @@
 package dispatch
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 )
 
 // record is the unit of replication. Its value is immutable, so tables and
-// goroutines share it freely.
+// goroutines share it freely. The table determines the value's type: *taskValue
+// for tasks, *spec for specs, and otherwise what decodeValue returns for the key.
 type record struct {
 	sum     uint64 // checksum of value; the leader computes it, nodes only quote it
 	value   any
@@ -40,6 +42,10 @@ var (
 )
 
 func directoryTable(topic string) tableID { return tableID{directoryKind, topic} }
+
+func (id tableID) compare(other tableID) int {
+	return cmp.Or(cmp.Compare(id.kind, other.kind), cmp.Compare(id.topic, other.topic))
+}
 
 // delta changes one table. Its fields take effect in this order.
 type delta struct {

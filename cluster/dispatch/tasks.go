@@ -25,16 +25,23 @@ func (t *taskValue) size() int {
 	return 768 + len(t.Task.Status.Message) + 128*(len(t.Task.Anonymous)+len(t.Task.Status.Anonymous)) + 64*(len(t.Secrets)+len(t.Configs))
 }
 
-// ownTables is the leader's copy of the tables that only one node reads. To
-// avoid a second copy of every task in the cluster, the value of a record in
-// tasks is only the list of its specs.
+// ownTables is what the leader remembers of the tables that only one node reads.
 type ownTables struct {
-	tasks, specs table
+	tasks map[string]taskSummary // by ID
+	specs table                  // only keys before the first batch
+}
+
+// taskSummary stands for a task that a node has. Keeping the task itself would
+// cost the leader a second copy of every task in the cluster.
+type taskSummary struct {
+	sum   uint64
+	specs []*spec // nil before the first batch
 }
 
 // update adds the deltas to b that give the node these assignments.
 func (o *ownTables) update(b batch, assignments []stack.Assignment, d dirty, cache *specCache) error {
-	tasks, values := make(table, len(assignments)), map[string]*taskValue{}
+	var changes delta
+	tasks := make(map[string]taskSummary, len(assignments))
 	for i := range assignments {
 		id := assignments[i].Task.ID
 		old, had := o.tasks[id]
@@ -46,11 +53,15 @@ func (o *ownTables) update(b batch, assignments []stack.Assignment, d dirty, cac
 		if err != nil {
 			return fmt.Errorf("task %s: %w", id, err)
 		}
-		tasks[id], values[id] = record{sum: t.Sum, value: specs}, t
+		tasks[id] = taskSummary{t.Sum, specs}
+		if !had || old.sum != t.Sum {
+			changes.set(id, record{sum: t.Sum, value: t})
+		}
 	}
-	changes := o.tasks.diff(tasks, nil)
-	for id, r := range changes.put {
-		changes.put[id] = record{sum: r.sum, value: values[id]}
+	for id := range o.tasks {
+		if _, kept := tasks[id]; !kept {
+			changes.deleted = append(changes.deleted, id)
+		}
 	}
 	b.add(tasksTable, changes)
 	o.tasks = tasks
@@ -66,8 +77,8 @@ func (o *ownTables) update(b batch, assignments []stack.Assignment, d dirty, cac
 // because a reference is a hash of the content.
 func (o *ownTables) usedSpecs() table {
 	out := make(table, len(o.specs))
-	for _, r := range o.tasks {
-		for _, s := range r.value.([]*spec) {
+	for _, t := range o.tasks {
+		for _, s := range t.specs {
 			out[s.Ref] = record{value: s}
 		}
 	}
