@@ -70,7 +70,10 @@ func (r *replica) apply(b batch, index uint64) error {
 		case directoryKind:
 			r.directories[id.topic] = patchDirectory(r.directories[id.topic], r.tables[id], changed)
 		case tasksKind:
-			assignmentRecords.patch(&r.assignments, assignments, changed)
+			assignmentRecords.patchFunc(&r.assignments, changed, func(id string) (stack.Assignment, bool) {
+				a, ok := assignments[id]
+				return a, ok
+			})
 		}
 	}
 	r.index, r.stale = index, false
@@ -81,19 +84,19 @@ func (r *replica) apply(b batch, index uint64) error {
 
 // resolveLocked joins the tasks of a batch with their specs. A batch may cross
 // a report on its way, so a task keeps its status unless the leader's is newer.
-func (r *replica) resolveLocked(b batch) (table, error) {
-	out := make(table, len(b[tasksTable].put))
+func (r *replica) resolveLocked(b batch) (map[string]stack.Assignment, error) {
+	out := make(map[string]stack.Assignment, len(b[tasksTable].put))
 	for id, task := range b[tasksTable].put {
 		a, err := task.value.(*taskValue).assignment(b[specsTable].put, r.tables[specsTable])
 		if err != nil {
 			return nil, err
 		}
-		if i, ok := assignmentRecords.find(r.assignments, id); ok && !r.stale {
+		if i, ok := assignmentRecords.find(r.assignments, id); ok {
 			if own := r.assignments[i].Task.Status; !a.Task.Status.Time.After(own.Time) {
 				a.Task.Status = own
 			}
 		}
-		out[id] = record{value: a}
+		out[id] = a
 	}
 	return out, nil
 }
