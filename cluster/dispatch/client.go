@@ -49,11 +49,12 @@ type Client struct {
 type lease struct{ from, until time.Time }
 
 const (
-	cacheDelay  = 2 * time.Second // how long a starting node prefers a leader to its cache
-	sessionWait = 3 * time.Second // how long a report waits for a session
-	reportSize  = 512             // statuses in one message
-	minBackoff  = 50 * time.Millisecond
-	maxBackoff  = 2 * time.Second
+	cacheDelay       = 2 * time.Second  // how long a starting node prefers a leader to its cache
+	leaderCacheDelay = 15 * time.Second // the same, while the node itself leads
+	sessionWait      = 3 * time.Second  // how long a report waits for a session
+	reportSize       = 512              // statuses in one message
+	minBackoff       = 50 * time.Millisecond
+	maxBackoff       = 2 * time.Second
 )
 
 // NewClient returns a client that answers from its cache until Run reaches a leader.
@@ -78,7 +79,7 @@ func NewClient(cfg ClientConfig) *Client {
 }
 
 // Ready is closed when the caller may act on Assignments: after the first batch
-// from a leader, or after cacheDelay if there is a cache. The cache is the second
+// from a leader, or after a delay if there is a cache. The cache is the second
 // choice because it lags, and may show a finished task as running or a completed
 // restart as pending.
 func (c *Client) Ready() <-chan struct{} { return c.ready }
@@ -164,13 +165,13 @@ func (c *Client) awaitSession(ctx context.Context) (*clientSession, error) {
 
 // Run keeps a session with the leader until ctx ends.
 func (c *Client) Run(ctx context.Context) error {
-	var saving sync.WaitGroup
-	defer saving.Wait()
+	var background sync.WaitGroup
+	defer background.Wait()
 	if c.cache != nil {
-		saving.Go(func() { c.cache.run(ctx) })
+		background.Go(func() { c.cache.run(ctx) })
 	}
 	if c.restored {
-		defer time.AfterFunc(cacheDelay, c.setReady).Stop()
+		background.Go(func() { c.fallBackToCache(ctx) })
 	}
 	var hint leaderHint
 	for backoff := minBackoff; ctx.Err() == nil; {
@@ -187,6 +188,22 @@ func (c *Client) Run(ctx context.Context) error {
 		backoff = min(2*backoff, maxBackoff)
 	}
 	return ctx.Err()
+}
+
+// fallBackToCache makes the client ready if no leader does so in time. A node
+// that leads waits longer, because its first batch depends only on its own start.
+func (c *Client) fallBackToCache(ctx context.Context) {
+	limited, cancel := context.WithTimeout(ctx, leaderCacheDelay)
+	defer cancel()
+	if !sleep(ctx, cacheDelay) {
+		return
+	}
+	if local := c.cfg.Local(); local != nil {
+		_ = c.watchLeadership(limited, local) // the reason does not matter
+	}
+	if ctx.Err() == nil {
+		c.setReady()
+	}
 }
 
 // runSession finds the leader, runs one session and updates the hint. It

@@ -18,7 +18,7 @@ type clientSession struct {
 	client   *Client
 	cancel   context.CancelCauseFunc // ends the session and closes its stream
 	started  time.Time
-	outgoing chan *fromClient // never full: ackTimeout allows two heartbeats, plus one report
+	outgoing chan *fromClient // never full: holds the heartbeats of one lease and a report
 	reports  chan *reportCall
 	done     chan struct{}
 
@@ -28,6 +28,7 @@ type clientSession struct {
 	inFlight *reportCall // the protocol allows one at a time
 	parts    []*update   // of an incomplete batch
 	synced   bool        // the first batch is applied
+	granted  lease       // the longest that this session was granted
 	redirect string      // the successor that the leader named
 }
 
@@ -90,7 +91,7 @@ func (s *clientSession) loop(ctx context.Context, incoming <-chan *fromServer) (
 		beat.Reset(time.Until(lastBeat.Add(s.terms.Beat)))
 		var overdue <-chan time.Time
 		if len(s.unacked) > 0 {
-			overdue = time.After(s.terms.ackTimeout() - time.Since(s.unacked[0].at))
+			overdue = time.After(s.ackTimeout() - time.Since(s.unacked[0].at))
 		}
 		reports := s.reports
 		if s.inFlight != nil {
@@ -117,6 +118,16 @@ func (s *clientSession) loop(ctx context.Context, incoming <-chan *fromServer) (
 	return err
 }
 
+// ackTimeout is how long a heartbeat may go unanswered. A node gives up early to
+// find another leader within its lease. A node that leads has no other to find,
+// so it waits for as long as the answer could still grant a lease.
+func (s *clientSession) ackTimeout() time.Duration {
+	if s.leader == s.client.cfg.Node {
+		return s.terms.Lease
+	}
+	return s.terms.Beat + s.terms.Beat/2
+}
+
 func (s *clientSession) handle(m *fromServer) error {
 	switch {
 	case m.Bye != nil:
@@ -136,8 +147,7 @@ func (s *clientSession) handle(m *fromServer) error {
 	return nil
 }
 
-// handleAck extends the lease from the moment the heartbeat was sent. There is
-// no lease before the first batch, because the node's old tasks may run elsewhere by now.
+// handleAck notes a lease from the moment the heartbeat was sent.
 func (s *clientSession) handleAck(a *ack) {
 	i := slices.IndexFunc(s.unacked, func(b timedBeat) bool { return b.seq == a.Seq })
 	if i < 0 {
@@ -145,8 +155,17 @@ func (s *clientSession) handleAck(a *ack) {
 	}
 	sent := s.unacked[i].at
 	s.terms, s.unacked = a.Terms, s.unacked[i+1:]
-	if until := sent.Add(a.Terms.Lease); s.synced && until.After(s.client.lease.Load().until) {
-		s.client.lease.Store(&lease{sent, until})
+	if until := sent.Add(a.Terms.Lease); until.After(s.granted.until) {
+		s.granted = lease{sent, until}
+	}
+	s.extendLease()
+}
+
+// extendLease puts the granted lease into effect. It does nothing before the
+// first batch, because the node's old tasks may run elsewhere by now.
+func (s *clientSession) extendLease() {
+	if l := s.granted; s.synced && l.until.After(s.client.lease.Load().until) {
+		s.client.lease.Store(&l)
 	}
 }
 
@@ -154,7 +173,9 @@ func (s *clientSession) handleUpdate(u *update) error {
 	c := s.client
 	// If this process was paused, the update may have waited in the connection
 	// for a long time. A new session brings the current state.
-	if now := time.Now(); !now.Before(c.lease.Load().until) && now.Sub(s.started) > s.terms.Lease {
+	now := time.Now()
+	leased := now.Before(s.granted.until) || now.Before(c.lease.Load().until)
+	if !leased && now.Sub(s.started) > s.terms.Lease {
 		return errors.New("the lease has ended: what was sent before does not count")
 	}
 	s.parts = append(s.parts, u)
@@ -173,6 +194,7 @@ func (s *clientSession) handleUpdate(u *update) error {
 		return fmt.Errorf("apply an update: %w", err)
 	}
 	s.parts, s.synced = nil, true
+	s.extendLease()
 	c.setReady()
 	return nil
 }

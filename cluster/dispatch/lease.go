@@ -19,9 +19,6 @@ func DefaultTerms(nodes int) Terms {
 	return Terms{Beat: beat, Lease: 5 * beat}
 }
 
-// ackTimeout is how long a node waits for an acknowledgement before it looks for another leader.
-func (t Terms) ackTimeout() time.Duration { return t.Beat + t.Beat/2 }
-
 // margin is what the leader adds to a lease to allow for late timers.
 func (t Terms) margin() time.Duration { return t.Lease / 20 }
 

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// session is the leader's end of one node's stream. Receiving, sending and
-// storing run in separate goroutines, so that neither a slow node nor a slow
-// disk delays heartbeats.
+// session is the leader's end of one node's stream. Receiving, sending, reading
+// the state and storing run in separate goroutines, so that a slow node, a busy
+// publisher or a slow disk does not delay heartbeats.
 type session struct {
 	term   *leaderTerm
 	node   string
@@ -19,6 +19,7 @@ type session struct {
 	limits rateLimits
 	cancel context.CancelCauseFunc
 
+	updates     chan *update                // unbuffered: to be sent
 	reports     chan *report                // capacity 1: to be stored
 	reporting   atomic.Bool                 // from the arrival of a report until its answer is sent
 	description atomic.Pointer[Description] // the latest
@@ -44,7 +45,10 @@ const (
 )
 
 func newSession(t *leaderTerm, node string, st serverStream, limits rateLimits) *session {
-	return &session{term: t, node: node, stream: st, limits: limits, reports: make(chan *report, 1), described: newWakeup(), queued: newWakeup()}
+	return &session{
+		term: t, node: node, stream: st, limits: limits,
+		updates: make(chan *update), reports: make(chan *report, 1), described: newWakeup(), queued: newWakeup(),
+	}
 }
 
 // run serves the session after its hello.
@@ -60,11 +64,12 @@ func (s *session) run(ctx context.Context, h *hello) error {
 	// These two may block in the stream, which closes only after run returns.
 	// Waiting for them would let a node that does not read hold up the term's end.
 	go func() { s.cancel(s.receiveLoop()) }()
-	go func() { s.cancel(s.sendLoop(ctx, s.term.publisher.subscribe(s.node, h))) }()
-	var storing sync.WaitGroup
-	storing.Go(func() { s.storeReports(ctx) })
+	go func() { s.cancel(s.sendLoop(ctx)) }()
+	var loops sync.WaitGroup
+	loops.Go(func() { s.cancel(s.updateLoop(ctx, s.term.publisher.subscribe(s.node, h))) })
+	loops.Go(func() { s.storeReports(ctx) })
 	s.storeDescriptions(ctx)
-	storing.Wait()
+	loops.Wait()
 	err := context.Cause(ctx)
 	s.term.server.log.Debug("session ends", "node", s.node, "error", err)
 	if errors.Is(err, errBye) || errors.Is(err, context.Canceled) {
@@ -151,33 +156,23 @@ func (s *session) storeDescriptions(ctx context.Context) {
 	}
 }
 
-// sendLoop is the only writer of the stream.
-func (s *session) sendLoop(ctx context.Context, sub *subscription) error {
+// updateLoop computes a batch whenever the node may lack something.
+func (s *session) updateLoop(ctx context.Context, sub *subscription) error {
 	defer sub.close()
-	err := s.stream.send(&fromServer{Welcome: &welcome{protocol, s.term.leaseTerms()}})
-	changed, first := sub.wake, true // changed is nil during the pause after a batch
-	var resume <-chan time.Time
-	for err == nil {
-		select {
-		case <-ctx.Done():
-			err = ctx.Err()
-		case <-s.queued:
-			err = s.flush()
-		case <-resume:
-			changed = sub.wake
-		case <-changed:
-			var pause time.Duration
-			pause, err = s.sendBatch(sub, first)
-			changed, resume, first = nil, time.After(pause), false
+	for first := true; sub.wake.wait(ctx); first = false {
+		pause, err := s.sendBatch(ctx, sub, first)
+		if err != nil {
+			return err
 		}
+		sleep(ctx, pause)
 	}
-	return err
+	return ctx.Err()
 }
 
 // sendBatch sends what the node lacks. The first batch is sent even if it is
 // empty, because it tells the node that it is up to date. The returned pause
 // grows with the work, so that a burst of changes is read in few steps.
-func (s *session) sendBatch(sub *subscription, first bool) (pause time.Duration, err error) {
+func (s *session) sendBatch(ctx context.Context, sub *subscription, first bool) (pause time.Duration, err error) {
 	start := time.Now()
 	b, index, err := sub.next()
 	if err != nil {
@@ -188,14 +183,29 @@ func (s *session) sendBatch(sub *subscription, first bool) (pause time.Duration,
 		return pause, nil
 	}
 	for _, part := range b.encode(index, partSize) {
-		if err := s.stream.send(&fromServer{Update: part}); err != nil {
-			return 0, err
-		}
-		if err := s.flush(); err != nil {
+		if err := send(ctx, s.updates, part); err != nil {
 			return 0, err
 		}
 	}
 	return max(pause, s.limits.batch), nil
+}
+
+// sendLoop is the only writer of the stream. It flushes the outbox between updates.
+func (s *session) sendLoop(ctx context.Context) error {
+	err := s.stream.send(&fromServer{Welcome: &welcome{protocol, s.term.leaseTerms()}})
+	for err == nil {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-s.queued:
+		case u := <-s.updates:
+			if err := s.stream.send(&fromServer{Update: u}); err != nil {
+				return err
+			}
+		}
+		err = s.flush()
+	}
+	return err
 }
 
 // flush sends the outbox.
