@@ -203,7 +203,8 @@ func (r *registry) allocateLocked(e *endpoint, owner string, old *runtime.Endpoi
 		case old != nil:
 			p, err = n.retake([]string{old.IPv4, old.IPv6}[i], owner)
 		case n.Def.Spans():
-			if p, err = n.take(fromManagers[i], owner); errors.Is(err, runtime.ErrConflict) {
+			p, err = n.take(fromManagers[i], owner)
+			if errors.Is(err, runtime.ErrConflict) {
 				err = &busyError{err, r.holderLocked(n, v6, fromManagers[i]), r.released}
 			}
 		default:

@@ -133,7 +133,8 @@ func (r *records) enter(h *host) {
 	if h.Remote {
 		return
 	}
-	if h.sandbox = r.sandboxes[h.Sandbox]; h.sandbox == nil {
+	h.sandbox = r.sandboxes[h.Sandbox]
+	if h.sandbox == nil {
 		h.sandbox = &sandbox{}
 		r.sandboxes[h.Sandbox] = h.sandbox
 	}

@@ -226,7 +226,8 @@ func packName(name string) []byte {
 		}
 		out = append(append(out, byte(len(label))), label...)
 	}
-	if out = append(out, 0); len(out) > 255 {
+	out = append(out, 0)
+	if len(out) > 255 {
 		return nil
 	}
 	return out

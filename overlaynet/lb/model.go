@@ -71,7 +71,8 @@ func (m model) placeAfter(v datapath.Virtual, c datapath.Change) place {
 	}
 	pool, known := m.virtuals[v.Network][v.Addr]
 	if p, touched := c.Virtuals[v]; touched {
-		if known = p != nil; known {
+		known = p != nil
+		if known {
 			pool = *p
 		}
 	}

@@ -58,7 +58,8 @@ func (f forgotten) MatchConntrackFlow(flow *netlink.ConntrackFlow) bool {
 	}
 	for _, a := range f.ports[flow.Forward.DstPort] {
 		to, _ := netip.AddrFromSlice(flow.Forward.DstIP)
-		if to = to.Unmap(); a == to || a.IsUnspecified() && a.Is4() == to.Is4() {
+		to = to.Unmap()
+		if a == to || a.IsUnspecified() && a.Is4() == to.Is4() {
 			return true
 		}
 	}
