@@ -19,7 +19,8 @@ type Manager struct {
 	reaper    *datapath.Reaper
 	announcer *announcer
 	failures  failures
-	damaged   trigger // asks for a repair
+	damaged   trigger // a driver has seen damage
+	failed    trigger // a change was not applied
 }
 
 // New returns a Manager that has touched nothing yet. Call Restore first, even
@@ -28,7 +29,7 @@ func New(o Options) *Manager {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	m := &Manager{opt: o, reg: newRegistry(o), failures: failures{last: map[string]error{}}, damaged: newTrigger()}
+	m := &Manager{opt: o, reg: newRegistry(o), failures: failures{last: map[string]error{}}, damaged: newTrigger(), failed: newTrigger()}
 	m.reaper = datapath.NewReaper(o.Links, m.reg)
 	m.path = datapath.New(datapath.Config{Links: o.Links, Names: o.Names, Rules: o.Rules, Reaper: m.reaper, Changes: m.reg.changes})
 	m.announcer = &announcer{source: o.Source, reg: m.reg, locks: &m.locks, failures: &m.failures, wake: newTrigger(), queue: map[endpointKey]bool{}}
@@ -41,7 +42,7 @@ func New(o Options) *Manager {
 func (m *Manager) sync(ctx context.Context) error {
 	links, rules := m.path.Sync(ctx)
 	if links != nil || rules != nil {
-		m.damaged.fire()
+		m.failed.fire()
 	}
 	return rules
 }

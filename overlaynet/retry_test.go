@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/dhow-project/dhow/overlaynet"
 )
@@ -96,4 +98,21 @@ func TestARefusedNetworkIsNotRetriedWithOthers(t *testing.T) {
 	if _, ok := k.applied.ruled["id-bad"]; ok {
 		t.Error("the refused network was part of a later transaction")
 	}
+}
+
+// A repair that cannot finish a removal must not trigger the next repair itself.
+func TestRefusedRulesAreRetriedOnceASecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, k, m := shop(t)
+		k.failing("Apply", errors.New("no"))
+		if err := m.Disconnect(t.Context(), "c1"); err == nil {
+			t.Fatal("no error")
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 3500*time.Millisecond)
+		defer cancel()
+		_ = m.Run(ctx)
+		if n := k.count("Check"); n != 4 {
+			t.Errorf("%d repairs in 3.5 s, want 4", n)
+		}
+	})
 }

@@ -45,6 +45,7 @@ func (m *Manager) Run(ctx context.Context) error {
 // about a task, and a repair costs time for every container.
 func (m *Manager) follow(ctx context.Context) error {
 	var took time.Duration // by the last repair
+	var repairErr error    // of the last repair
 	due := time.Now()      // of the next repair
 	repairWithin := func(d time.Duration) {
 		if d < time.Until(due) {
@@ -67,11 +68,15 @@ func (m *Manager) follow(ctx context.Context) error {
 			finish(activityRound, m.round(ctx))
 		case <-m.damaged:
 			repairWithin(max(repairDelay, repairRest*took))
+		case <-m.failed:
+			if repairErr == nil { // otherwise a retry is scheduled, and the failure may be the repair's own
+				repairWithin(max(repairDelay, repairRest*took))
+			}
 		case start := <-time.After(time.Until(due)):
-			err := m.repair(ctx)
+			repairErr = m.repair(ctx)
 			took, due = time.Since(start), time.Now().Add(repairInterval)
-			finish(activityRepair, err)
-			if err == nil {
+			finish(activityRepair, repairErr)
+			if repairErr == nil {
 				finish(activityRound, nil) // a repair includes the work of a round
 			}
 		}
