@@ -3,7 +3,6 @@ package overlaynet
 import (
 	"cmp"
 	"maps"
-	"net/netip"
 	"reflect"
 	"slices"
 
@@ -65,6 +64,7 @@ func (r *registry) observeIngressLocked() {
 	if !r.off {
 		dir := cmp.Or(r.opt.Source.Directory(""), r.ingress.Directory)
 		r.setIngressLocked(desired.Resolve(r.node, dir, r.ingress))
+		r.publisher.retry()
 	}
 }
 
@@ -86,15 +86,7 @@ func (r *registry) setIngressLocked(v *desired.View) {
 	r.ingress, r.dirty.ingress = v, true
 	for was, is := range desired.Diff(old.Publications, v.Publications) {
 		r.dirty.ports[cmp.Or(was, is).Service] = true
-		switch {
-		case is == nil:
-			r.ports.Publish(was.Service, nil, netip.Addr{})
-		case is.Network() != "":
-			def, _ := r.opt.Source.Network(is.Network())
-			r.ports.Publish(is.Service, is.Ports, desired.HostBinding(def))
-		case was == nil || !slices.Equal(was.Ports, is.Ports): // otherwise the binding of its last task stays
-			r.ports.Publish(is.Service, is.Ports, netip.Addr{})
-		}
+		r.publisher.set(cmp.Or(was, is).Service, is)
 	}
 	if v.Node != old.Node {
 		for _, p := range v.Publications {

@@ -21,6 +21,7 @@ type registry struct {
 	sandboxes map[string]*sandbox // by ID
 	networks  map[string]*network // by ID
 	ports     *hostport.Table
+	publisher *publisher
 	node      *desired.Node // from the last fabric that was known
 	ingress   *desired.View // of the last ingress directory that was known
 	off       bool          // Set has removed everything; the next sandbox brings the mesh back
@@ -45,6 +46,7 @@ func newRegistry(o Options) *registry {
 		dirty:     dirty{networks: map[*network]bool{}, ports: map[string]bool{}, sandboxes: map[string]bool{}},
 	}
 	r.ports = hostport.NewTable(o.Ports, o.Log, func(group string) { r.dirty.ports[group] = true })
+	r.publisher = newPublisher(o.Source, r.ports)
 	r.node = desired.NewNode(r.mark, Fabric{})
 	r.ingress = desired.Resolve(r.node, nil, nil)
 	return r

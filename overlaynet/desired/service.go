@@ -80,13 +80,15 @@ type Publication struct {
 	tasks []*Endpoint
 }
 
-// Network returns the name of the network in which the ports reach the tasks.
-// It is "" while the service has no task.
-func (p *Publication) Network() string {
-	if len(p.tasks) == 0 {
-		return ""
+// Networks returns the names of the networks in which the ports reach the tasks.
+// There are several while an update moves the service to another network.
+func (p *Publication) Networks() (names []string) {
+	for _, e := range p.tasks {
+		if !slices.Contains(names, e.record.Network) {
+			names = append(names, e.record.Network)
+		}
 	}
-	return p.tasks[0].record.Network
+	return names
 }
 
 func (p *Publication) key() string { return p.Service }
