@@ -28,18 +28,18 @@ func (m *Manager) ensureBridge(ctx context.Context, n *network) error {
 	if err != nil {
 		return err
 	}
-	return m.createBridge(ctx, n, m.path.Create)
+	return m.createBridge(ctx, n)
 }
 
-// createBridge calls create unless the bridge exists.
-func (m *Manager) createBridge(ctx context.Context, n *network, create func(context.Context, *desired.Network) error) error {
+// createBridge creates or completes the bridge of a network that has sandboxes.
+func (m *Manager) createBridge(ctx context.Context, n *network) error {
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()
 	want := m.reg.beginCreate(n)
 	if want == nil {
 		return nil
 	}
-	if err := create(ctx, want); err != nil {
+	if err := m.path.Create(ctx, want); err != nil {
 		return err
 	}
 	m.reg.endCreate(n)
@@ -91,7 +91,7 @@ func (r *registry) checkSubnetsIdle(n *network) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, o := range r.networks {
-		if o != n && o.bridge == bridgeCreated && o.used() && o.SharesGateway(n.Spec) {
+		if o != n && o.bridge.active() && o.used() && o.SharesGateway(n.Spec) {
 			err := fmt.Errorf("network %s has the subnet of network %s (%s), which still has containers on this node", n.Def.Name, o.Def.Name, o.ID)
 			return &busyError{err, slices.Sorted(maps.Keys(o.members))[0], r.released}
 		}
@@ -106,7 +106,18 @@ func (r *registry) beginCreate(n *network) *desired.Network {
 	if n.bridge == bridgeCreated || !n.used() {
 		return nil
 	}
-	n.bridge = bridgePartial
+	if n.bridge == bridgeAbsent {
+		n.bridge = bridgePartial
+	}
+	return n.desired()
+}
+
+// adoptBridge returns the first state of a network of an earlier process.
+func (r *registry) adoptBridge(n *network) *desired.Network {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	n.bridge = bridgeAdopted
+	r.dirty.networks[n] = true
 	return n.desired()
 }
 
@@ -122,7 +133,7 @@ func (r *registry) beginRemove(n *network) (was bridgeState, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	was, ok = n.bridge, !n.used() && r.networks[n.ID] == n
-	if ok && was == bridgeCreated {
+	if ok && was.active() {
 		n.bridge = bridgePartial
 	}
 	return was, ok

@@ -197,8 +197,12 @@ func (fakeRules) Run(ctx context.Context, _ func()) error {
 
 type fakeNames struct{ *kernel }
 
-func (k fakeNames) SetZone(z desired.Zone) (map[netip.Addr]uint16, error) {
-	return nil, k.call("SetZone", func() { k.applied.zones[z.Network] = z })
+func (k fakeNames) SetZone(z desired.Zone) {
+	_ = k.call("SetZone", func() { k.applied.zones[z.Network] = z })
+}
+
+func (k fakeNames) Listen(desired.Zone) (map[netip.Addr]uint16, error) {
+	return nil, k.call("Listen", nil)
 }
 
 func (k fakeNames) RemoveZone(network string) {

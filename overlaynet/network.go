@@ -31,8 +31,12 @@ type bridgeState int
 const (
 	bridgeAbsent  bridgeState = iota
 	bridgePartial             // its creation or removal is under way or has failed
+	bridgeAdopted             // it is from an earlier process, and the kernel may have refused its rules
 	bridgeCreated
 )
+
+// active reports whether the data path follows the network's state.
+func (s bridgeState) active() bool { return s == bridgeAdopted || s == bridgeCreated }
 
 // CheckNetwork validates a network's driver, subnets and options. The error
 // wraps runtime.ErrInvalid.

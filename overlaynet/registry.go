@@ -78,7 +78,7 @@ func (r *registry) changes() datapath.Update {
 	defer r.mu.Unlock()
 	u := datapath.Update{Ports: map[string]desired.Ports{}}
 	for n := range r.dirty.networks {
-		if n.bridge == bridgeCreated {
+		if n.bridge.active() {
 			u.Networks = append(u.Networks, n.desired())
 		}
 	}

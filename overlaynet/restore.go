@@ -24,7 +24,7 @@ func (m *Manager) Restore(ctx context.Context, have []Restored) error {
 	kept, errs := m.reserveAll(ctx, have)
 	used := m.reg.selectNetworks((*network).used)
 	for _, n := range used {
-		errs = append(errs, m.createBridge(ctx, n, m.path.Adopt))
+		errs = append(errs, m.path.Adopt(ctx, m.reg.adoptBridge(n)))
 	}
 	plugs := map[string][]desired.Plug{}
 	for _, s := range kept {
@@ -34,9 +34,9 @@ func (m *Manager) Restore(ctx context.Context, have []Restored) error {
 	if !m.reg.needsRules() {
 		errs = append(errs, m.path.ClearRules(ctx))
 	}
-	// This must be the first Sync. Its transaction replaces all rules of the
-	// earlier process, so a state that lacked a sandbox would cut that off.
-	errs = append(errs, errors.Join(m.path.Sync(ctx)))
+	// This must be the first Sync. It opens the resolvers and replaces all rules of
+	// the earlier process, so a state that lacked a sandbox would cut that off.
+	errs = append(errs, m.syncAll(ctx))
 	var segments []desired.Segment
 	for _, n := range used {
 		segments = append(segments, m.reg.segment(n))

@@ -33,7 +33,7 @@ func TestWhatIsLeftOfANetworkGoesLater(t *testing.T) {
 
 // A network that was begun and not finished goes too.
 func TestHalfANetworkGoesWithIt(t *testing.T) {
-	for _, call := range []string{"SetZone", "Apply"} {
+	for _, call := range []string{"Listen", "Apply"} {
 		src, k := newSource(span("front", 1)), newKernel()
 		m := k.manager(t, src)
 		k.failing(call, errors.New("no"))
@@ -52,7 +52,7 @@ func TestHalfANetworkGoesWithIt(t *testing.T) {
 // A start that the packet filter, or a bridge, did not take is made good by the
 // first look: else the network's isolation would be missing until the next start.
 func TestAStartThatFailedIsMadeGood(t *testing.T) {
-	for _, call := range []string{"Apply", "SetSegment", "SetZone"} {
+	for _, call := range []string{"Apply", "SetSegment", "Listen"} {
 		src, k := newSource(span("front", 1)), newKernel()
 		before := k.manager(t, src)
 		c, err := before.Connect(t.Context(), task("c1", "10.70.1.21"))

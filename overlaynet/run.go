@@ -107,12 +107,20 @@ func (m *Manager) repair(ctx context.Context) error {
 	m.reg.withPorts((*hostport.Table).Retry)
 	errs = append(errs, m.path.RepairLinks(ctx))
 	for _, n := range m.reg.selectNetworks(func(n *network) bool { return n.bridge == bridgePartial }) {
-		errs = append(errs, m.createBridge(ctx, n, m.path.Create))
+		errs = append(errs, m.createBridge(ctx, n))
 	}
-	links, rules := m.path.Sync(ctx)
-	errs = append(errs, links, rules, m.repairSandboxes(ctx, m.reg.Sandboxes(datapath.AnyNetwork)))
+	errs = append(errs, m.syncAll(ctx), m.repairSandboxes(ctx, m.reg.Sandboxes(datapath.AnyNetwork)))
 	_, err := m.opt.Rules.Check(ctx)
 	return errors.Join(append(errs, err)...)
+}
+
+// syncAll also retries the adopted networks whose rules the kernel has refused.
+func (m *Manager) syncAll(ctx context.Context) error {
+	links, rules := m.path.Sync(ctx)
+	if rules == nil {
+		rules = m.path.RetryRefused(ctx)
+	}
+	return errors.Join(links, rules)
 }
 
 func (m *Manager) repairSandboxes(ctx context.Context, ids []string) error {

@@ -14,11 +14,12 @@ import (
 // bridge is what Links and Names have of one network.
 type bridge struct {
 	want      *desired.Network
-	resolvers map[netip.Addr]uint16 // as SetZone returned them
+	resolvers map[netip.Addr]uint16 // as Listen returned them
+	listening bool
 
 	// The state that each step applied last. nil means that the step has not
 	// run yet or has failed.
-	segment, remotes, zone, records *desired.Network
+	segment, remotes, records *desired.Network
 }
 
 func (b *bridge) syncLinks(ctx context.Context, links Links) error {
@@ -54,23 +55,29 @@ func (b *bridge) syncRemotes(ctx context.Context, links Links) error {
 	return nil
 }
 
-func (b *bridge) syncZone(names Names) error {
-	if b.zone == nil || !reflect.DeepEqual(&b.zone.Zone, &b.want.Zone) {
-		ports, err := names.SetZone(b.want.Zone)
-		if err != nil {
-			b.zone = nil
-			return err
-		}
-		b.resolvers = ports
+// open creates what the network's rules refer to.
+func (b *bridge) open(ctx context.Context, links Links, names Names) error {
+	if err := b.syncSegment(ctx, links); err != nil {
+		return err
 	}
-	b.zone = b.want
-	return nil
+	return b.listen(names)
+}
+
+func (b *bridge) listen(names Names) (err error) {
+	if !b.listening {
+		b.resolvers, err = names.Listen(b.want.Zone)
+		b.listening = err == nil
+	}
+	return err
 }
 
 // syncRecords updates the DNS records. Where virtual addresses do not work, the
 // names of a service resolve to its containers.
 func (b *bridge) syncRecords(names Names, virtual bool) {
 	have, id := cmp.Or(b.records, noNetwork), b.want.Segment.ID
+	if !reflect.DeepEqual(&have.Zone, &b.want.Zone) {
+		names.SetZone(b.want.Zone)
+	}
 	for old, now := range desired.Diff(have.Services, b.want.Services) {
 		if now == nil {
 			names.RemoveService(id, old.Name())

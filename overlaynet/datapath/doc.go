@@ -7,7 +7,7 @@
 //
 //  1. Links: bridges, tunnels, remote endpoints and the mesh, so that a backend
 //     is reachable before a rule leads to it.
-//  2. Names: DNS records.
+//  2. Names: the DNS records of all networks, and then the listeners of adopted ones.
 //  3. Rules: one transaction for all networks and ports.
 //  4. Reaper: connections to the backends that the rules no longer lead to.
 //

@@ -40,10 +40,12 @@ type Flows struct {
 
 // Names is the resolver. Package dns implements it.
 type Names interface {
-	// SetZone serves DNS on a network's gateway addresses. It returns the port
-	// for each address, which is not 53 if another process has that one.
-	SetZone(z desired.Zone) (ports map[netip.Addr]uint16, err error)
-	// RemoveZone also removes the zone's hosts and services.
+	// SetZone adds or changes a zone, which can then take hosts and services.
+	SetZone(z desired.Zone)
+	// Listen serves DNS on a zone's gateway addresses. It returns the port for
+	// each address, to which the rules redirect port 53.
+	Listen(z desired.Zone) (ports map[netip.Addr]uint16, err error)
+	// RemoveZone also removes the zone's hosts, services and listeners.
 	RemoveZone(network string)
 	SetHost(h desired.Host)
 	RemoveHost(sandbox, network string)

@@ -10,13 +10,16 @@ import (
 
 // Create makes a network's bridge, resolver and isolation, so that sandboxes can
 // be plugged in. The rest of the state follows when Changes returns it. If
-// Create fails, Remove cleans up.
+// Create fails, Remove cleans up. For an adopted network it adds what is missing.
 //
 // The network's rules get a transaction of their own. If the kernel refused them
 // in a Sync, they would stay pending and block the changes of all other networks.
 func (p *Path) Create(ctx context.Context, want *desired.Network) error {
-	b, err := p.newBridge(ctx, want)
-	if err != nil {
+	if adopted, err := p.finishAdoption(ctx, want.Segment.ID); adopted || err != nil {
+		return err
+	}
+	b := &bridge{want: want}
+	if err := b.open(ctx, p.cfg.Links, p.cfg.Names); err != nil {
 		return err
 	}
 	var t transaction
@@ -32,27 +35,6 @@ func (p *Path) Create(ctx context.Context, want *desired.Network) error {
 		p.filter.networks[id] = &desired.Network{Segment: want.Segment, Zone: want.Zone}
 	}
 	return nil
-}
-
-// Adopt is Create for a network of an earlier process. It leaves all rules to the
-// next Sync, because the first transaction replaces the rules of that process.
-func (p *Path) Adopt(ctx context.Context, want *desired.Network) error {
-	b, err := p.newBridge(ctx, want)
-	if err != nil {
-		return err
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.bridges[want.Segment.ID] = b
-	return nil
-}
-
-func (p *Path) newBridge(ctx context.Context, want *desired.Network) (*bridge, error) {
-	b := &bridge{want: want}
-	if err := b.syncSegment(ctx, p.cfg.Links); err != nil {
-		return nil, err
-	}
-	return b, b.syncZone(p.cfg.Names)
 }
 
 // Remove removes a network that has no sandboxes. It may be repeated.

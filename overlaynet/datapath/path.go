@@ -14,7 +14,7 @@ import (
 
 // Update holds the desired states that may have changed.
 type Update struct {
-	Networks []*desired.Network       // only networks between Create and Remove
+	Networks []*desired.Network       // only networks between Create or Adopt and Remove
 	Ports    map[string]desired.Ports // by service, or by the ID of a sandbox without one
 	Ingress  *desired.Ingress         // nil: unchanged or not known
 }
@@ -51,6 +51,8 @@ type filter struct {
 	ingress  *desired.Ingress
 }
 
+func (f *filter) lacks(network string) bool { return f.networks[network] == nil }
+
 func emptyFilter() filter {
 	return filter{map[string]*desired.Network{}, map[string]desired.Ports{}, &desired.Ingress{}}
 }
@@ -65,25 +67,34 @@ func New(c Config) *Path {
 func (p *Path) Sync(ctx context.Context) (links, rules error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	return p.syncLocked(ctx)
+}
+
+func (p *Path) syncLocked(ctx context.Context) (links, rules error) {
 	p.pullLocked()
-	var done []string
-	for _, id := range slices.Sorted(maps.Keys(p.pending)) {
-		b := p.pending[id]
-		err := errors.Join(b.syncLinks(ctx, p.cfg.Links), b.syncZone(p.cfg.Names))
-		b.syncRecords(p.cfg.Names, p.cfg.Links.BridgeFilter())
-		if err == nil {
-			done = append(done, id)
+	ids := slices.Sorted(maps.Keys(p.pending))
+	errs := make([]error, len(ids))
+	for i, id := range ids {
+		errs[i] = p.pending[id].syncLinks(ctx, p.cfg.Links)
+		p.pending[id].syncRecords(p.cfg.Names, p.cfg.Links.BridgeFilter())
+	}
+	// A container asks one resolver for the names of all its networks, so no
+	// adopted network listens before all have their records.
+	for i, id := range ids {
+		errs[i] = errors.Join(errs[i], p.pending[id].listen(p.cfg.Names))
+	}
+	links = errors.Join(errors.Join(errs...), p.syncMeshLocked(ctx))
+	if p.takingOverLocked() {
+		rules = p.takeOverLocked(ctx)
+	} else {
+		rules = p.syncRulesLocked(ctx, slices.DeleteFunc(slices.Clone(ids), p.filter.lacks))
+	}
+	for i, id := range ids {
+		if rules == nil && errs[i] == nil {
+			delete(p.pending, id)
 		}
-		links = errors.Join(links, err)
 	}
-	links = errors.Join(links, p.syncMeshLocked(ctx))
-	if err := p.syncRulesLocked(ctx); err != nil {
-		return links, err
-	}
-	for _, id := range done {
-		delete(p.pending, id)
-	}
-	return links, nil
+	return links, rules
 }
 
 // RepairLinks has Links compare every bridge and the mesh with the kernel. That
@@ -148,9 +159,11 @@ func (p *Path) syncMeshLocked(ctx context.Context) error {
 	return nil
 }
 
-func (p *Path) syncRulesLocked(ctx context.Context) error {
+// syncRulesLocked applies these networks, the ports and the mesh in one transaction.
+func (p *Path) syncRulesLocked(ctx context.Context, networks []string) error {
 	t := transaction{virtual: p.cfg.Links.BridgeFilter()}
-	for id, b := range p.pending {
+	for _, id := range networks {
+		b := p.bridges[id]
 		t.network(id, cmp.Or(p.filter.networks[id], noNetwork), b.want, b.resolvers)
 	}
 	for group, want := range p.ports {
@@ -161,8 +174,8 @@ func (p *Path) syncRulesLocked(ctx context.Context) error {
 	if err := p.commit(ctx, &t); err != nil {
 		return err
 	}
-	for id, b := range p.pending {
-		p.filter.networks[id] = b.want
+	for _, id := range networks {
+		p.filter.networks[id] = p.bridges[id].want
 	}
 	for group, want := range p.ports {
 		if len(want.Published) == 0 {

@@ -210,7 +210,9 @@ func TestServeUDPAndTCP(t *testing.T) {
 	s := fixture(t, upstreamServer(t, 100))
 	defer s.Close()
 	self := netip.MustParseAddr("127.0.0.1")
-	ports, err := s.SetZone(desired.Zone{Network: "lo", Name: "lo", Gateways: []netip.Addr{self}})
+	z := desired.Zone{Network: "lo", Name: "lo", Gateways: []netip.Addr{self}}
+	s.SetZone(z)
+	ports, err := s.Listen(z)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,9 @@ func served(t testing.TB, replicas int, upstreams ...string) (*Server, string) {
 	s := fixture(t, upstreams...)
 	t.Cleanup(func() { s.Close() })
 	self := netip.MustParseAddr("127.0.0.1")
-	ports, err := s.SetZone(desired.Zone{Network: "lo", Name: "lo", Gateways: []netip.Addr{self}})
+	z := desired.Zone{Network: "lo", Name: "lo", Gateways: []netip.Addr{self}}
+	s.SetZone(z)
+	ports, err := s.Listen(z)
 	if err != nil {
 		t.Fatal(err)
 	}

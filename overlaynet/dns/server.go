@@ -47,13 +47,16 @@ func New(c Config) *Server {
 	}
 }
 
-// SetZone serves the network's gateway addresses: on port 53, or on another
-// when that is taken. A zone that exists keeps its names.
-func (s *Server) SetZone(z desired.Zone) (map[netip.Addr]uint16, error) {
+// SetZone adds or changes a network. A zone that exists keeps its names.
+func (s *Server) SetZone(z desired.Zone) {
 	z.Forward = foldDomains(z.Forward)
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.records.setZone(z)
-	s.mu.Unlock()
+}
+
+// Listen serves the zone's gateway addresses, and returns the port for each.
+func (s *Server) Listen(z desired.Zone) (map[netip.Addr]uint16, error) {
 	s.listenMu.Lock()
 	defer s.listenMu.Unlock()
 	ports := map[netip.Addr]uint16{}
