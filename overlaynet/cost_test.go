@@ -2,6 +2,7 @@ package overlaynet_test
 
 import (
 	"fmt"
+	"runtime"
 	"testing"
 
 	"github.com/dhow-project/dhow/overlaynet"
@@ -43,20 +44,32 @@ func startAndStop(t testing.TB, m *overlaynet.Manager) {
 	must(t, m.Disconnect(t.Context(), sb.ID))
 }
 
-// Starting a container allocates no more often in a large network than in a small one.
+// A start and a stop allocate the same, however many services and remote tasks the
+// network has. They copy lists of its local endpoints, so the bytes are linear in
+// those. A walk that allocates nothing shows only in BenchmarkDecide.
 func TestStartsCostTheSame(t *testing.T) {
-	allocs := func(services, local int) float64 {
+	cost := func(services, local int) (allocs, bytes float64) {
+		const runs = 20
 		_, m := oneNetwork(t, services, local)
-		return testing.AllocsPerRun(20, func() { startAndStop(t, m) })
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		allocs = testing.AllocsPerRun(runs, func() { startAndStop(t, m) })
+		runtime.ReadMemStats(&after)
+		return allocs, float64(after.TotalAlloc-before.TotalAlloc) / (runs + 1) // AllocsPerRun warms up once
 	}
-	if small, large := allocs(1, 1), allocs(1000, 100); large > 1.2*small {
-		t.Errorf("%.0f allocations beside 5,100 tasks, %.0f beside six", large, small)
+	const perLocal = 64 // bytes: three states with two lists of pointers each, rounded up
+	fewAllocs, fewBytes := cost(1, 1)
+	for _, local := range []int{1, 100} {
+		if allocs, bytes := cost(1000, local); allocs > 1.2*fewAllocs || bytes > 1.2*fewBytes+float64(perLocal*local) {
+			t.Errorf("%.0f allocations and %.0f bytes beside 5,000 remote and %d local tasks; %.0f and %.0f beside six", allocs, bytes, local, fewAllocs, fewBytes)
+		}
 	}
 }
 
 // BenchmarkDecide measures the Manager without a kernel.
 func BenchmarkDecide(b *testing.B) {
-	for _, size := range []struct{ services, local int }{{5, 5}, {1000, 100}} {
+	for _, size := range []struct{ services, local int }{{5, 5}, {1000, 5}, {1000, 100}} {
+		name := fmt.Sprintf("/services=%d/local=%d", size.services, size.local)
 		src, m := oneNetwork(b, size.services, size.local)
 		base := src.dirs["front"]
 		alternate := func(change func(*stack.Directory)) func(*testing.B) {
@@ -70,12 +83,18 @@ func BenchmarkDecide(b *testing.B) {
 				}
 			}
 		}
-		b.Run(fmt.Sprint("local-start-stop/", size.services), func(b *testing.B) {
+		b.Run("local-start-stop"+name, func(b *testing.B) {
 			for b.Loop() {
 				startAndStop(b, m)
 			}
 		})
-		b.Run(fmt.Sprint("remote-start-stop/", size.services), alternate(func(d *stack.Directory) { d.Endpoints = d.Endpoints[1:] }))
-		b.Run(fmt.Sprint("remote-health/", size.services), alternate(func(d *stack.Directory) { d.Endpoints[0].Ready = false }))
+		b.Run("local-start-stop-reap"+name, func(b *testing.B) {
+			for b.Loop() {
+				startAndStop(b, m)
+				must(b, m.Round(b.Context()))
+			}
+		})
+		b.Run("remote-start-stop"+name, alternate(func(d *stack.Directory) { d.Endpoints = d.Endpoints[1:] }))
+		b.Run("remote-health"+name, alternate(func(d *stack.Directory) { d.Endpoints[0].Ready = false }))
 	}
 }

@@ -28,8 +28,8 @@ func (t *transaction) network(id string, have, want *desired.Network, resolvers 
 		t.segment(&want.Segment, resolvers)
 	}
 	if t.virtual {
-		for old, now := range desired.Diff(have.Services, want.Services) {
-			t.service(id, old, now)
+		for name := range desired.ChangedServices(have, want) {
+			t.service(id, name, have, want)
 		}
 	}
 	for old, now := range desired.Diff(have.Hairpin, want.Hairpin) {
@@ -45,7 +45,8 @@ func (t *transaction) segment(s *desired.Segment, resolvers map[netip.Addr]uint1
 	}
 }
 
-func (t *transaction) service(network string, old, now *desired.Service) {
+func (t *transaction) service(network, name string, have, want *desired.Network) {
+	old, now := have.Service(name), want.Service(name)
 	had, has := old.Addrs(), now.Addrs()
 	for _, a := range had {
 		if !slices.Contains(has, a) {
@@ -53,7 +54,7 @@ func (t *transaction) service(network string, old, now *desired.Service) {
 		}
 	}
 	for _, a := range has {
-		if pool := now.Pool(a); !slices.Contains(had, a) || !pool.Equal(old.Pool(a)) {
+		if pool := now.Pool(a, want.Local); !slices.Contains(had, a) || !pool.Equal(old.Pool(a, have.Local)) {
 			set(&t.Virtuals, Virtual{network, a}, &pool)
 		}
 	}

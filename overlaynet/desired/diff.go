@@ -53,6 +53,10 @@ func sortItems[T Item[T]](list []T) {
 	slices.SortFunc(list, func(a, b T) int { return strings.Compare(a.key(), b.key()) })
 }
 
-func search[T Item[T]](list []T, key string) (int, bool) {
-	return slices.BinarySearchFunc(list, key, func(x T, key string) int { return strings.Compare(x.key(), key) })
+// find returns the item with this key, or nil.
+func find[T Item[T]](list []T, key string) (item T) {
+	if i, ok := slices.BinarySearchFunc(list, key, func(x T, key string) int { return strings.Compare(x.key(), key) }); ok {
+		return list[i]
+	}
+	return item
 }

@@ -2,7 +2,6 @@ package desired
 
 import (
 	"cmp"
-	"slices"
 )
 
 // Input is everything that the state of a network depends on, apart from the
@@ -27,26 +26,34 @@ type Network struct {
 // ForNetwork returns the desired state of a network. local must be sorted by
 // sandbox ID. It replaces the directory's records of this node, which lag behind.
 func ForNetwork(in Input, local []*Local) *Network {
-	n := &Network{Segment: in.Segment(), Zone: in.zone(), Local: local, Remote: in.View.Remote, Services: slices.Clone(in.View.Services)}
+	n := &Network{Segment: in.Segment(), Zone: in.zone(), Local: local, Remote: in.View.Remote, Services: in.View.Services}
 	n.Hairpin = make([]*Local, 0, len(local))
-	copies := make([]Service, len(local)) // the view's own services must not change
-	for k, l := range local {
-		i, ok := search(n.Services, l.Service)
-		balanced := ok && n.Services[i].virtual()
-		switch {
-		case !balanced:
-		case n.Services[i].local == nil:
-			copies[k] = *n.Services[i]
-			copies[k].local = local[k : k+1 : k+1]
-			n.Services[i] = &copies[k]
-		default:
-			n.Services[i].local = append(n.Services[i].local, l)
-		}
-		if balanced || l.Publishes {
+	for _, l := range local {
+		if l.Publishes || n.Service(l.Service).virtual() {
 			n.Hairpin = append(n.Hairpin, l)
 		}
 	}
 	return n
+}
+
+// Service returns the service with this name, or nil.
+func (n *Network) Service(name string) *Service { return find(n.Services, name) }
+
+// ChangedServices returns the names of the services whose addresses or pools may
+// differ between two states.
+func ChangedServices(have, want *Network) map[string]bool {
+	names := map[string]bool{}
+	for old, now := range Diff(have.Services, want.Services) {
+		names[cmp.Or(old, now).Name()] = true
+	}
+	for old, now := range Diff(have.Local, want.Local) {
+		for _, l := range []*Local{old, now} {
+			if l != nil && l.Service != "" {
+				names[l.Service] = true
+			}
+		}
+	}
+	return names
 }
 
 // Segment returns the bridge and the tunnel, which do not depend on sandboxes.

@@ -50,17 +50,16 @@ type Ports struct {
 // ingress directory, and targets are the local sandboxes by ID.
 func ForPorts(ingress *View, service string, reserved []HostPort, targets map[string]Target) Ports {
 	out := Ports{Published: make(map[Frontend]PublishedPort, len(reserved)), MeshTargets: map[Frontend]bool{}}
-	i, published := search(ingress.Publications, service)
+	p := find(ingress.Publications, service)
 	for _, port := range reserved {
 		all, sticky := port.localCandidates(targets)
 		preferLocal := false
-		if published && port.Ingress != 0 {
+		if p != nil && port.Ingress != 0 {
 			for _, c := range all {
 				if !port.otherFamily(c.Backend) {
 					out.MeshTargets[Frontend{port.Protocol, c.Addr, c.Port}] = true
 				}
 			}
-			p := ingress.Publications[i]
 			sticky, preferLocal = p.Sticky, p.Local
 			if ingress.Node.Mesh != nil {
 				all = port.appendRemote(all, p.tasks)

@@ -17,10 +17,9 @@ type ServiceNames struct {
 	Single  bool // its only host resolves the names to its own address
 }
 
-// Service is a service in one network, with its containers.
+// Service is a service in one network, with the tasks that the directory lists.
 type Service struct {
 	record *stack.ServiceAddress
-	local  []*Local
 	tasks  []*Endpoint
 }
 
@@ -38,7 +37,7 @@ func (s *Service) Addrs() []netip.Addr {
 	return parseAddrs(s.record.IPv4, s.record.IPv6)
 }
 
-func (s *Service) virtual() bool { return s.record.IPv4 != "" || s.record.IPv6 != "" }
+func (s *Service) virtual() bool { return s != nil && (s.record.IPv4 != "" || s.record.IPv6 != "") }
 
 // Names returns the service's DNS records in the network with this ID.
 func (s *Service) Names(network string) ServiceNames {
@@ -46,10 +45,13 @@ func (s *Service) Names(network string) ServiceNames {
 }
 
 // Pool returns the backends of one of the virtual addresses. An address with an
-// empty pool refuses connections at once.
-func (s *Service) Pool(virtual netip.Addr) Pool {
-	all := make([]candidate, 0, len(s.local)+len(s.tasks))
-	for _, l := range s.local {
+// empty pool refuses connections at once. local are all local endpoints of the network.
+func (s *Service) Pool(virtual netip.Addr, local []*Local) Pool {
+	all := make([]candidate, 0, len(s.tasks))
+	for _, l := range local {
+		if l.Service != s.Name() {
+			continue
+		}
 		if a, ok := ofFamily(l.Addrs, virtual.Is6()); ok {
 			all = append(all, candidate{Backend{Addr: a}, l.Ready})
 		}
@@ -71,7 +73,7 @@ func (s *Service) SameNames(o *Service) bool {
 func (s *Service) key() string { return s.Name() }
 
 func (s *Service) equal(o *Service) bool {
-	return s.SameNames(o) && s.Sticky() == o.Sticky() && equalItems(s.local, o.local) && equalItems(s.tasks, o.tasks)
+	return s.SameNames(o) && s.Sticky() == o.Sticky() && equalItems(s.tasks, o.tasks)
 }
 
 // Publication is a service whose ports every node publishes, with its tasks.

@@ -33,7 +33,7 @@ func (n *Network) String() string {
 	for _, service := range n.Services {
 		fmt.Fprintf(&b, "service %s names %v%s\n", service.Name(), service.record.Names, word(service.record.Single, "single"))
 		for _, a := range service.Addrs() {
-			fmt.Fprintf(&b, "  %s -> %s\n", a, formatPool(service.Pool(a)))
+			fmt.Fprintf(&b, "  %s -> %s\n", a, formatPool(service.Pool(a, n.Local)))
 		}
 	}
 	return b.String()

@@ -14,7 +14,7 @@ type View struct {
 	Node         *Node
 	Directory    *stack.Directory // nil: not known yet
 	Remote       []*Endpoint      // reachable endpoints on other nodes, by ID
-	Services     []*Service       // by name, without local endpoints
+	Services     []*Service       // by name
 	Publications []*Publication   // by service; only in the ingress directory
 
 	endpoints []*Endpoint            // one per record, by ID
@@ -44,12 +44,7 @@ func Resolve(node *Node, dir *stack.Directory, prev *View) *View {
 }
 
 // Service returns the service with this name, or nil.
-func (v *View) Service(name string) *Service {
-	if i, ok := search(v.Services, name); ok {
-		return v.Services[i]
-	}
-	return nil
-}
+func (v *View) Service(name string) *Service { return find(v.Services, name) }
 
 // resolveEndpoints reuses the endpoints of prev whose records are unchanged.
 func resolveEndpoints(f *Fabric, records []stack.Endpoint, prev []*Endpoint) []*Endpoint {
