@@ -42,8 +42,21 @@ func (m *Manager) createBridge(ctx context.Context, n *network) error {
 	if err := m.path.Create(ctx, want); err != nil {
 		return err
 	}
-	m.reg.endCreate(n)
+	m.reg.endCreate(n, bridgeCreated)
 	return nil
+}
+
+// adoptBridge takes over the bridge of an earlier process, even a broken one.
+func (m *Manager) adoptBridge(ctx context.Context, n *network) error {
+	n.lifecycle.Lock()
+	defer n.lifecycle.Unlock()
+	want := m.reg.beginCreate(n)
+	if want == nil {
+		return nil
+	}
+	err := m.path.Adopt(ctx, want)
+	m.reg.endCreate(n, bridgeAdopted)
+	return err
 }
 
 // prune removes the networks that match and have no sandboxes.
@@ -112,19 +125,10 @@ func (r *registry) beginCreate(n *network) *desired.Network {
 	return n.desired()
 }
 
-// adoptBridge returns the first state of a network of an earlier process.
-func (r *registry) adoptBridge(n *network) *desired.Network {
+func (r *registry) endCreate(n *network, state bridgeState) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	n.bridge = bridgeAdopted
-	r.dirty.networks[n] = true
-	return n.desired()
-}
-
-func (r *registry) endCreate(n *network) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	n.bridge = bridgeCreated
+	n.bridge = state
 	r.dirty.networks[n] = true
 }
 

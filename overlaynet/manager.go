@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"sync"
 
 	"github.com/dhow-project/dhow/overlaynet/datapath"
 	"github.com/dhow-project/dhow/overlaynet/hostport"
@@ -13,7 +14,8 @@ import (
 // Manager runs the node's network. It is safe for concurrent use.
 type Manager struct {
 	opt       Options
-	locks     keyedMutex // by sandbox ID; allows one change per sandbox at a time
+	locks     keyedMutex   // by sandbox ID; allows one change per sandbox at a time
+	restoring sync.RWMutex // keeps rounds and repairs from applying half a Restore
 	reg       *registry
 	path      *datapath.Path
 	reaper    *datapath.Reaper

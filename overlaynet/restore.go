@@ -21,10 +21,12 @@ const restoreTimeout = 5 * time.Second
 // that has our mark is removed, except for tunnels that the Source does not know
 // about yet. A sandbox that cannot be kept is reported, and the others go on.
 func (m *Manager) Restore(ctx context.Context, have []Restored) error {
+	m.restoring.Lock()
+	defer m.restoring.Unlock()
 	kept, errs := m.reserveAll(ctx, have)
 	used := m.reg.selectNetworks((*network).used)
 	for _, n := range used {
-		errs = append(errs, m.path.Adopt(ctx, m.reg.adoptBridge(n)))
+		errs = append(errs, m.adoptBridge(ctx, n))
 	}
 	plugs := map[string][]desired.Plug{}
 	for _, s := range kept {

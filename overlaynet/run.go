@@ -93,6 +93,8 @@ func (m *Manager) report(ctx context.Context, activity string, err error) {
 
 // round applies the changes of the Source and trusts the kernel for the rest.
 func (m *Manager) round(ctx context.Context) error {
+	m.restoring.RLock()
+	defer m.restoring.RUnlock()
 	pruned := m.pruneDeleted(ctx)
 	m.reg.observe()
 	links, rules := m.path.Sync(ctx)
@@ -102,6 +104,8 @@ func (m *Manager) round(ctx context.Context) error {
 // repair retries everything that has failed, and has the drivers compare their
 // state with the kernel's.
 func (m *Manager) repair(ctx context.Context) error {
+	m.restoring.RLock()
+	defer m.restoring.RUnlock()
 	errs := []error{m.reaper.Reap(ctx), m.pruneDeleted(ctx)}
 	m.reg.observe()
 	m.reg.withPorts((*hostport.Table).Retry)
