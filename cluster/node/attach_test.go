@@ -257,22 +257,22 @@ func TestDirectoriesAreThereWithoutManagers(t *testing.T) {
 // its copy of the state lags for lack of a leader.
 func TestAManagerThatIsBehindKnowsItsNetworks(t *testing.T) {
 	one, two := joined(t, func(s cluster.Swarm) string { return s.ManagerToken })
-	front, err := one.node.Manager().CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true})
+	created, err := one.node.Manager().CreateNetwork(t.Context(), stack.Network{Name: "front", Attachable: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	advertised := func() bool {
 		v, member := two.node.View()
-		return member && slices.ContainsFunc(v.Networks, func(n stack.Network) bool { return n.ID == front.ID })
+		return member && slices.ContainsFunc(v.Networks, func(n stack.Network) bool { return n.ID == created.ID })
 	}
 	two.until("the network", advertised)
 	one.stop()
 	two.stop()
 	two.start()
-	if n, ok := two.node.Network("front"); !ok || n.ID != front.ID || n.VNI == 0 {
+	if n, ok := two.node.Network("front"); !ok || n.ID != created.ID || n.VNI == 0 {
 		t.Errorf("after a restart without a leader: %+v, %v", n, ok)
 	}
-	if list := two.node.Networks(); !slices.ContainsFunc(list, func(n stack.Network) bool { return n.ID == front.ID }) {
+	if list := two.node.Networks(); !slices.ContainsFunc(list, func(n stack.Network) bool { return n.ID == created.ID }) {
 		t.Errorf("after a restart without a leader: %+v", list)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/dhow-project/dhow/runtime/shim/lease"
@@ -183,9 +184,11 @@ func TestALeaseThatCannotBeWrittenDoesNotCount(t *testing.T) {
 }
 
 // run keeps the file at the lease, and tells the agent of its end.
-func TestTheFileFollowsTheLease(t *testing.T) {
+func TestTheFileFollowsTheLease(t *testing.T) { synctest.Test(t, fileFollowsTheLease) }
+
+func fileFollowsTheLease(t *testing.T) {
 	x := newFenceFixture(t, false, tasks(true))
-	x.cfg.clock = bootClock
+	x.cfg.clock = newClock(func() int64 { return time.Now().UnixNano() }, time.Now)
 	x.f = newFence(x.cfg)
 	now := newFakeClocks()
 	x.grant(now)
