@@ -26,7 +26,7 @@ done
 
 var recipes = []recipe{
 	{
-		Ref:    base,
+		Ref: base, Packages: []string{"ca-certificates"},
 		Config: config{Env: []string{pathFS}, Cmd: []string{"bash"}},
 	},
 	{
@@ -104,8 +104,14 @@ sed -i 's/^bind-address.*/bind-address = 0.0.0.0/' /etc/mysql/mariadb.conf.d/50-
 	{
 		Ref: "python:3", From: base,
 		Packages: []string{"python3", "python3-flask", "gunicorn", "python3-gunicorn", "python3-redis", "python3-psycopg2", "ca-certificates"},
-		Setup:    "ln -sf python3 /usr/bin/python",
-		Config:   config{Env: []string{pathFS, "LANG=C.UTF-8"}, Cmd: []string{"python3"}},
+		// Layers stamp all files with one time. That outdates bytecode which is checked
+		// by time, and every container would compile the library again.
+		Setup: `
+set -e
+ln -sf python3 /usr/bin/python
+python3 -m compileall -q -f --invalidation-mode unchecked-hash /usr/lib/python3*
+`,
+		Config: config{Env: []string{pathFS, "LANG=C.UTF-8"}, Cmd: []string{"python3"}},
 	},
 	{
 		Ref: "node:latest", From: base, Assets: "node", Packages: []string{"nodejs", "ca-certificates"}, // without npm, which has 400 packages

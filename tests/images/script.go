@@ -3,11 +3,12 @@ package images
 // The scripts run in the work directory of one image, in their own mount and
 // process namespaces. root/ is what becomes the layer.
 
-// baseScript makes the Debian base with the machine's own package sources.
+// baseScript makes the Debian base with the machine's own package sources. Without
+// the hook, the package usrmerge would bring all of Perl, a third of the image.
 const baseScript = `
 sources=
 for f in /etc/apt/sources.list.d/debian.sources /etc/apt/sources.list; do [ -s "$f" ] && { sources=$f; break; }; done
-mmdebstrap --variant=minbase --include=ca-certificates \
+mmdebstrap --variant=minbase --include="$PACKAGES" --hook-dir=/usr/share/mmdebstrap/hooks/merged-usr \
   --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
   --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-include=/usr/share/doc/*/copyright' \
   --aptopt='Acquire::Languages "none"' --aptopt='APT::Install-Recommends "false"' \
