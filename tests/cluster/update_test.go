@@ -88,7 +88,8 @@ func TestUpdatesAndDrainsLoseNothing(t *testing.T) {
 	c.Step("a broken one is rolled back, and up says so with its reason", func() {
 		c.web(broken, "3", "failure_action: rollback")
 		r := c.Try(worker, "up", "-d", "--wait")
-		if r.Code == 0 || !strings.Contains(r.Stderr, "rolled back") || !strings.Contains(r.Stderr, "exit code 3") || !strings.Contains(r.Stderr, "out of cheese") {
+		// The rollback may remove the container before `up` has read its output. The next step checks the output.
+		if r.Code == 0 || !strings.Contains(r.Stderr, "rolled back") || !strings.Contains(r.Stderr, "exit code 3") {
 			t.Errorf("exit code %d: %s", r.Code, r.Stderr)
 		}
 		c.updated(worker, "web", stack.RollbackCompleted)

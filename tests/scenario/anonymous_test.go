@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -49,7 +50,10 @@ func TestDownWithVolumesLeavesNoAnonymousOne(t *testing.T) {
 			s.Run("up", "-d")
 			up := s.Background("--file", s.Dir+"/compose.yaml", "up", "-d", "--force-recreate")
 			s.Exec("sleep", at) // which moment it meets is to differ
-			s.Run("down", "-v")
+			// A slow `up` arrives during the removal, and `down` then says so.
+			if r := s.TryIn("down", "-v"); r.Code != 0 && !strings.Contains(r.Stderr, "was brought up again meanwhile") {
+				t.Fatal(r.Err())
+			}
 			if err := up.Wait(); err != nil {
 				t.Logf("the replacement was cut short: %v", err)
 			}
