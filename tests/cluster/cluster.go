@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -34,10 +33,10 @@ func New(t testing.TB, sentence string, managers, workers int, images ...string)
 	if _, test := t.(*testing.T); test { // a benchmark pays for the disk, as users do
 		c.Lab.InMemory()
 	}
+	c.Lab.Preload(images...)
 	if managers > 0 {
 		c.Hosts = c.Lab.Cluster(managers, workers)
 	}
-	netlab.Load(t, c.Hosts, images...)
 	return c
 }
 
@@ -90,13 +89,9 @@ func (ct Container) Place() string {
 
 // On lists the running containers of a stack that a host's own daemon has.
 func (c *C) On(h *netlab.Host, stackName string) ([]Container, error) {
-	r := h.Exec("curl", "-sS", "--max-time", "20", "--unix-socket", filepath.Join(h.RunDir, "dhow.sock"), "http://dhow/containers/json")
-	if err := r.Err(); err != nil {
-		return nil, err
-	}
 	var list []Container
-	if err := json.Unmarshal([]byte(r.Stdout), &list); err != nil {
-		return nil, fmt.Errorf("%w: %s", err, r.Stdout)
+	if err := ask(h, "/containers/json", &list); err != nil {
+		return nil, err
 	}
 	return slices.DeleteFunc(list, func(ct Container) bool {
 		return ct.Labels["com.docker.compose.project"] != stackName || ct.State != "running"

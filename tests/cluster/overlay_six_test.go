@@ -161,12 +161,10 @@ func TestNetworksOfBothFamilies(t *testing.T) {
 
 func TestMachinesWithoutIPv4(t *testing.T) {
 	t.Parallel()
-	c := New(t, "machines without IPv4 carry networks of both families, and clients are seen with their own addresses", 0, 0)
-	for range 3 {
-		h := c.Lab.Host()
+	c := New(t, "machines without IPv4 carry networks of both families, and clients are seen with their own addresses", 0, 0, "python:3")
+	c.Hosts = c.Lab.Hosts(3)
+	for _, h := range c.Hosts {
 		h.OnlySix()
-		h.Load("python:3")
-		c.Hosts = append(c.Hosts, h)
 	}
 	c.Run(c.Hosts[0], "swarm", "init", "--advertise-addr", c.Hosts[0].Addr)
 	for _, h := range c.Hosts[1:] {

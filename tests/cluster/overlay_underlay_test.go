@@ -106,12 +106,8 @@ func (c *C) mtu(service, want string) {
 
 func TestTrafficHasALinkOfItsOwn(t *testing.T) {
 	t.Parallel()
-	c := New(t, "containers' traffic takes the link, UDP port, identifiers and address pools that the cluster was given, and follows the link's address and MTU", 0, 0)
-	for range 3 {
-		h := c.Lab.Host()
-		h.Load("python:3")
-		c.Hosts = append(c.Hosts, h)
-	}
+	c := New(t, "containers' traffic takes the link, UDP port, identifiers and address pools that the cluster was given, and follows the link's address and MTU", 0, 0, "python:3")
+	c.Hosts = c.Lab.Hosts(3)
 	a, b, w := c.Hosts[0], c.Hosts[1], c.Hosts[2]
 	data := c.Lab.SecondLink(c.Hosts...)
 	client := c.Lab.Client()
@@ -190,13 +186,11 @@ func strict(h *netlab.Host) {
 
 func TestHostsMoveAndJoin(t *testing.T) {
 	t.Parallel()
-	c := New(t, "hosts that check sources strictly serve published ports, a host that moves is reached again, and one with a smaller MTU is joined by all", 0, 0)
+	c := New(t, "hosts that check sources strictly serve published ports, a host that moves is reached again, and one with a smaller MTU is joined by all", 0, 0, "python:3")
 	client := c.Lab.Client()
-	for range 3 {
-		h := c.Lab.Host()
+	c.Hosts = c.Lab.Hosts(3)
+	for _, h := range c.Hosts {
 		strict(h)
-		h.Load("python:3")
-		c.Hosts = append(c.Hosts, h)
 	}
 	c.Run(c.Hosts[0], "swarm", "init", "--advertise-addr", c.Hosts[0].Addr)
 	for _, h := range c.Hosts[1:] {

@@ -6,13 +6,14 @@ import (
 	"sync"
 )
 
-// Cluster makes hosts that are one cluster: managers first, then workers.
-func (l *Lab) Cluster(managers, workers int, flags ...string) []*Host {
+// Hosts makes n machines and starts their daemons with further flags.
+func (l *Lab) Hosts(n int, flags ...string) []*Host {
 	l.t.Helper()
-	hosts := make([]*Host, managers+workers)
+	hosts := make([]*Host, n)
 	for i := range hosts { // one after the other: namespaces get their numbers in order
 		hosts[i] = l.newHost("")
 	}
+	preload(hosts, l.images, flags)
 	var wg sync.WaitGroup
 	for _, h := range hosts {
 		wg.Go(func() { h.Start(flags...) })
@@ -21,6 +22,13 @@ func (l *Lab) Cluster(managers, workers int, flags ...string) []*Host {
 	if l.t.Failed() {
 		l.t.FailNow()
 	}
+	return hosts
+}
+
+// Cluster makes hosts that are one cluster: managers first, then workers.
+func (l *Lab) Cluster(managers, workers int, flags ...string) []*Host {
+	l.t.Helper()
+	hosts := l.Hosts(managers+workers, flags...)
 	hosts[0].Dhow("swarm", "init", "--advertise-addr", hosts[0].Addr)
 	for i, h := range hosts[1:] {
 		role := "manager"

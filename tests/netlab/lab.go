@@ -25,7 +25,8 @@ type Lab struct {
 	ports  []string     // of the switch, one for each machine
 	cut    map[cut]bool // ways that are cut
 
-	inMemory bool // new hosts keep their files on a tmpfs
+	images   []string // see Preload
+	inMemory bool     // new hosts keep their files on a tmpfs
 }
 
 var labs atomic.Int32

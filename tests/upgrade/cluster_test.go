@@ -54,11 +54,11 @@ func TestOldAndNewNodesAreOneCluster(t *testing.T) {
 func upgradeCluster(t *testing.T, r Release) {
 	c := mixed{C: &cluster.C{TB: t, Lab: netlab.New(t).InMemory(), Managers: 3, Dir: t.TempDir()}, old: r.Programs()}
 	c.Lab.With(c.old)
+	c.Lab.Preload("busybox:latest")
 	c.Hosts = c.Lab.Cluster(3, 1)
 	if err := os.WriteFile(filepath.Join(c.Dir, "key"), []byte("sesame"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	netlab.Load(t, c.Hosts, "busybox:latest")
 	c.Step("the released programs run a stack on all nodes", func() { c.up(c.Hosts[0]) })
 	client := c.Lab.Client()
 	c.load = c.Ask(cluster.Asker{Who: "somebody outside", Namespace: "/run/netns/" + client.NetNS, URL: "http://" + c.Hosts[3].Addr + ":8080"})
