@@ -92,6 +92,11 @@ func (c *Cluster) recordList(list []Container, absent []api.Missing) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	for id := range c.unlisted {
+		if _, still := unlisted[id]; !still {
+			delete(c.reported, id) // no stream ends an outage that only a list has seen
+		}
+	}
 	c.unlisted = unlisted
 	c.several = c.several || len(absent) > 0
 	for i := range list {

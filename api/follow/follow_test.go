@@ -77,6 +77,8 @@ func TestLogsResumeWithoutGapOrRepetition(t *testing.T) {
 	d.write("b1", "a2")
 	expect := startLogs(t, d, LogOptions{Follow: true, UntilStopped: true})
 	expect("b1", "a2")
+	d.write("c1") // a new container; the list that finds it is the last before the outages
+	expect("c1")
 	for _, line := range []string{"b3", "b4"} { // each outage is reported
 		d.edit("b", cutOff)
 		expect("b is down")
@@ -84,8 +86,6 @@ func TestLogsResumeWithoutGapOrRepetition(t *testing.T) {
 		d.edit("b", reconnect)
 		expect(line)
 	}
-	d.write("c5") // a new container
-	expect("c5")
 	d.edit("c", exit)
 	d.edit("c", func(n *fakeNode) { n.exited = false })
 	d.write("c6")
@@ -94,6 +94,20 @@ func TestLogsResumeWithoutGapOrRepetition(t *testing.T) {
 		d.edit(node, exit)
 	}
 	expect("end: <nil>")
+}
+
+func TestEachOutageThatAListSeesIsReportedOnce(t *testing.T) {
+	d, reports := newFakeDaemon(), 0
+	c := New(d, func(api.Missing) { reports++ })
+	for _, change := range []func(*fakeNode){cutOff, cutOff, reconnect, cutOff} {
+		d.edit("b", change)
+		if _, err := c.Containers(t.Context(), Selector{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if reports != 2 {
+		t.Errorf("%d reports of two outages", reports)
+	}
 }
 
 func TestCursorsOfRemovedContainersAreFreed(t *testing.T) {
