@@ -288,6 +288,7 @@ func TestMeshOutlivesItsDaemons(t *testing.T) {
 		say(fmt.Sprint("after a restart on node ", h.n))
 	}
 	for _, h := range l.hosts {
+		ackNow(t, c) // a node without rules would answer a delayed ACK with a reset
 		h.sh("nft flush ruleset")
 		h.do(func() error { _, err := h.rules.Check(context.Background()); return err })
 		say(fmt.Sprint("after a flush on node ", h.n))
@@ -300,4 +301,13 @@ func TestMeshOutlivesItsDaemons(t *testing.T) {
 			t.Errorf("node %d: left:\n%s", h.n, got)
 		}
 	}
+}
+
+// ackNow sends the acknowledgement that a connection may be delaying.
+func ackNow(t *testing.T, c net.Conn) {
+	t.Helper()
+	raw, err := c.(*net.TCPConn).SyscallConn()
+	nettest.Must(t, err)
+	nettest.Must(t, raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK, 1) }))
+	nettest.Must(t, err)
 }
