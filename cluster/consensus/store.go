@@ -50,7 +50,7 @@ func openStore(dir string, log *slog.Logger) (*store, error) {
 }
 
 func (s *store) open() (*wal.WAL, error) {
-	return wal.Open(s.dir, wal.WithMetaStore(kept{s.meta}), wal.WithSegmentFiler(newFiler(s.dir)), wal.WithSegmentSize(segmentSize), wal.WithLogger(newLogger(s.log)))
+	return wal.Open(s.dir, wal.WithMetaStore(kept{s.meta}), wal.WithSegmentFiler(tailFiler{newFiler(s.dir), s.dir}), wal.WithSegmentSize(segmentSize), wal.WithLogger(newLogger(s.log)))
 }
 
 // sparing is the time between two looks at the spare segment.
