@@ -2,8 +2,10 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -33,8 +35,8 @@ func afterFailure(s build.Settings, w *worker) grpc.UnaryServerInterceptor {
 		time.AfterFunc(releaseTime, func() {
 			ctx := context.WithoutCancel(ctx)
 			var err error
-			if full { // contexts are kept to be sent faster the next time: that can wait
-				err = w.Prune(ctx, nil, client.PruneInfo{Filter: []string{"type==source.local"}})
+			if full {
+				err = pruneContexts(ctx, w)
 			} else {
 				_, err = w.stores.collect(ctx)
 			}
@@ -46,6 +48,27 @@ func afterFailure(s build.Settings, w *worker) grpc.UnaryServerInterceptor {
 			err = diskFullError{err, filepath.Dir(s.DataDir)}
 		}
 		return resp, err
+	}
+}
+
+// buildCache is the part of a worker that pruneContexts uses.
+type buildCache interface {
+	DiskUsage(context.Context, client.DiskUsageInfo) ([]*client.UsageInfo, error)
+	Prune(context.Context, chan client.UsageInfo, ...client.PruneInfo) error
+}
+
+// pruneContexts deletes the build contexts that BuildKit keeps for the next transfer.
+// A transfer can outlive its build, and nothing collects after it. So this repeats
+// while a context is in use, for at most a minute.
+func pruneContexts(ctx context.Context, cache buildCache) error {
+	contexts := []string{"type==source.local"}
+	for end := time.Now().Add(time.Minute); ; time.Sleep(releaseTime) {
+		records, err := cache.DiskUsage(ctx, client.DiskUsageInfo{Filter: contexts})
+		err = errors.Join(err, cache.Prune(ctx, nil, client.PruneInfo{Filter: contexts}))
+		inUse := slices.ContainsFunc(records, func(r *client.UsageInfo) bool { return r.InUse })
+		if err == nil && !inUse || time.Now().After(end) {
+			return err
+		}
 	}
 }
 
