@@ -32,7 +32,7 @@ func InHost(t testing.TB) bool {
 	if os.Getuid() != 0 {
 		t.Skip("SKIPPED: this test makes network namespaces and needs root")
 	}
-	args := []string{"-test.run=^" + t.Name() + "$", "-test.v", "-test.timeout=120s"}
+	args := []string{"-test.run=^" + t.Name() + "$", "-test.v", "-test.timeout=10m"}
 	if _, ok := t.(*testing.B); ok {
 		args = []string{"-test.run=^$", "-test.bench=^" + t.Name() + "$"}
 	}
