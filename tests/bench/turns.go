@@ -186,13 +186,23 @@ func dialed(addr string) (socket, error) {
 		// It ends with a reset, so that no port waits to be used again.
 		unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}))
 	if err == nil {
-		err = unix.Connect(fd, &unix.SockaddrInet4{Port: int(to.Port()), Addr: to.Addr().As4()})
+		err = s.connect(to)
 	}
 	if err != nil {
 		s.close()
 		return -1, fmt.Errorf("connect to %s: %w", addr, err)
 	}
 	return s, nil
+}
+
+// connect continues after a signal, which the kernel does not do for a socket with a timeout.
+func (s socket) connect(to netip.AddrPort) error {
+	for {
+		err := unix.Connect(int(s), &unix.SockaddrInet4{Port: int(to.Port()), Addr: to.Addr().As4()})
+		if !errors.Is(err, unix.EINTR) {
+			return err
+		}
+	}
 }
 
 func (s socket) close() { _ = unix.Close(int(s)) }
