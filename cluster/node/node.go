@@ -73,6 +73,7 @@ type Node struct {
 	transitionMu sync.Mutex      // serialises Init, Join and Leave
 	transitions  chan transition // read by Run
 	linksChanged chan struct{}   // capacity 1: links, addresses or routes have changed
+	problems     problemSet
 
 	mu         sync.Mutex // guards what follows
 	membership *membership

@@ -88,9 +88,11 @@ func (ms *membership) ownAddrs() []string {
 // fillFacts sets n's underlay facts and problems.
 func (ms *membership) fillFacts(n *stack.Node) {
 	ms.fillUnderlay(n, ms.record())
+	problems := ms.n.problems.all()
 	if ms.n.cfg.Problems != nil {
-		n.Problems = sanitizeProblems(ms.n.cfg.Problems())
+		problems = append(problems, ms.n.cfg.Problems()...)
 	}
+	n.Problems = sanitizeProblems(problems)
 }
 
 // sanitizeProblems makes each problem one printable line, and sorts and bounds the list.

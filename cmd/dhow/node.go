@@ -28,6 +28,8 @@ func nodeCmd(a *app) *cobra.Command {
 type nodeRow struct {
 	Availability, EngineVersion, Hostname, ID, ManagerStatus, Role, Status, TLSStatus, Labels, Addr, Message string
 	Self                                                                                                     bool
+
+	Problems []string `json:",omitempty"`
 }
 
 // staleFlag adds --stale.
@@ -41,6 +43,8 @@ func nodeLsCmd(a *app) *cobra.Command {
 	var how client.Reading
 	c := &cobra.Command{
 		Use: "ls", Short: "List the nodes", Args: cobra.NoArgs, Aliases: []string{"list"},
+		Long: `List the nodes. Problems such as a blocked port or a full disk are named in short;
+"dhow node inspect --pretty NODE" and --format json give causes and remedies.`,
 		Example: "  dhow node ls\n  dhow node ls --filter role=manager --format '{{.Hostname}} {{.Status}}'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			f, err := parseFilters(filter)
@@ -66,7 +70,7 @@ func nodeLsCmd(a *app) *cobra.Command {
 				}
 				rows = append(rows, rowOfNode(n, self.ID))
 				for _, p := range n.Network.Problems {
-					if strings.HasPrefix(p, "the disk of ") { // the others are of its networks: node inspect
+					if isDiskFull(p) {
 						say(a.err, "warning: node %s: %s\n", n.Description.Hostname, p)
 					}
 				}
@@ -74,7 +78,7 @@ func nodeLsCmd(a *app) *cobra.Command {
 			if o.Quiet {
 				return nil
 			}
-			return table.Print(a.out, a.fit(o), rows, nodeColumns)
+			return a.printNodes(a.fit(o), rows)
 		},
 	}
 	listFlags(c, &o)
@@ -100,7 +104,7 @@ var nodeColumns = []table.Column[nodeRow]{
 func rowOfNode(n api.Node, self string) nodeRow {
 	r := nodeRow{ID: n.ID, Hostname: n.Description.Hostname, Status: capital(string(n.Status.State)), Availability: capital(string(n.Spec.Availability)),
 		EngineVersion: n.Description.Engine.EngineVersion, Role: string(n.Spec.Role), Labels: labelList(n.Spec.Labels), Addr: n.Status.Addr, Message: n.Status.Message,
-		TLSStatus: "Ready", Self: n.ID == self}
+		TLSStatus: "Ready", Self: n.ID == self, Problems: n.Network.Problems}
 	if m := n.ManagerStatus; m != nil {
 		r.ManagerStatus = capital(string(m.Reachability))
 		if m.Leader {

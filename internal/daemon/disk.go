@@ -67,7 +67,9 @@ func (n *node) diskFull() string {
 func (n *node) problems() []string { return n.withDiskFull(n.network.Problems()) }
 
 // warnings lists this node's current problems for local API clients.
-func (n *node) warnings() []string { return n.withDiskFull(n.network.Warnings()) }
+func (n *node) warnings() []string {
+	return n.withDiskFull(append(n.cluster.Problems(), n.network.Warnings()...))
+}
 
 func (n *node) withDiskFull(list []string) []string {
 	if full := n.diskFull(); full != "" {
