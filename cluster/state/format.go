@@ -7,7 +7,7 @@ import "fmt"
 // field, a table or a meaning that a program of the level before would drop:
 // decoding is lenient, so an older manager would store less than the others,
 // and nobody would notice before it leads.
-const Format = 2
+const Format = 3
 
 // Format is the level that all managers know: only what it has may be written.
 // It never becomes less, so that what was written is understood by whoever may
