@@ -25,11 +25,17 @@ type C struct {
 // managers the test makes its own. The images are loaded on every host.
 func New(t testing.TB, sentence string, managers, workers int, images ...string) *C {
 	t.Helper()
+	return NewOn(netlab.New(t), t, sentence, managers, workers, images...)
+}
+
+// NewOn is New in a lab that the test has prepared.
+func NewOn(lab *netlab.Lab, t testing.TB, sentence string, managers, workers int, images ...string) *C {
+	t.Helper()
 	if testing.Short() {
 		t.Skip("NOT RUN: clusters are not short")
 	}
 	t.Log(sentence)
-	c := &C{TB: t, Lab: netlab.New(t), Managers: managers, Dir: t.TempDir()}
+	c := &C{TB: t, Lab: lab, Managers: managers, Dir: t.TempDir()}
 	if _, test := t.(*testing.T); test { // a benchmark pays for the disk, as users do
 		c.Lab.InMemory()
 	}

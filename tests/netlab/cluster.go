@@ -3,7 +3,6 @@ package netlab
 import (
 	"net"
 	"strings"
-	"sync"
 )
 
 // Hosts makes n machines and starts their daemons with further flags.
@@ -14,14 +13,7 @@ func (l *Lab) Hosts(n int, flags ...string) []*Host {
 		hosts[i] = l.newHost("")
 	}
 	preload(hosts, l.images, flags)
-	var wg sync.WaitGroup
-	for _, h := range hosts {
-		wg.Go(func() { h.Start(flags...) })
-	}
-	wg.Wait()
-	if l.t.Failed() {
-		l.t.FailNow()
-	}
+	l.each(hosts, func(h *Host) { h.Start(flags...) })
 	return hosts
 }
 

@@ -2,6 +2,7 @@ package netlab
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -59,6 +60,15 @@ func (l *Lab) cuts(change func(map[cut]bool)) {
 	l.pipe(rules.String(), "nsenter", "--net=/run/netns/"+l.bridge, "nft", "-f", "-")
 }
 
+// Block makes the machine's firewall drop incoming "tcp" or "udp" packets for a port.
+func (h *Host) Block(protocol string, port int) (unblock func()) {
+	h.t.Helper()
+	nft := func(rules string) { h.lab.pipe(rules, "nsenter", "--net=/run/netns/"+h.NetNS, "nft", "-f", "-") }
+	table := fmt.Sprintf("table inet firewall_%s_%d", protocol, port)
+	nft(fmt.Sprintf("%s {\nchain input {\ntype filter hook input priority 0;\niifname != lo %s dport %d drop\n}\n}\n", table, protocol, port))
+	return func() { nft("delete " + table + "\n") }
+}
+
 // Pause stops the daemon's process for as long as it is not continued: a
 // machine that hangs. Its containers run on.
 func (h *Host) Pause() { h.signal(syscall.SIGSTOP) }
@@ -82,7 +92,22 @@ func (h *Host) signal(sig syscall.Signal) {
 func (h *Host) Readdress() {
 	h.t.Helper()
 	h.lab.hosts++
-	addr := fmt.Sprintf("10.77.0.%d", h.lab.hosts)
+	h.setAddr(fmt.Sprintf("10.77.0.%d", h.lab.hosts))
+}
+
+// RotateAddresses gives each machine the address of the next one. They must be off.
+func (l *Lab) RotateAddresses(hosts ...*Host) {
+	l.t.Helper()
+	addr := hosts[0].Addr
+	for _, h := range slices.Backward(hosts) {
+		old := h.Addr
+		h.setAddr(addr)
+		addr = old
+	}
+}
+
+func (h *Host) setAddr(addr string) {
+	h.t.Helper()
 	// In this order: with the first address of a subnet, the others of it go too.
 	h.lab.ip("-n", h.NetNS, "addr", "del", h.Addr+"/24", "dev", "eth0")
 	h.lab.ip("-n", h.NetNS, "addr", "add", addr+"/24", "dev", "eth0")

@@ -3,6 +3,7 @@ package netlab
 import (
 	"errors"
 	"os"
+	"sync"
 
 	"golang.org/x/sys/unix"
 )
@@ -39,4 +40,51 @@ func removeHostDir(dir string) error {
 		return err
 	}
 	return os.RemoveAll(dir)
+}
+
+// SmallDisks gives each host that is made from now on a data disk that FillDisk can fill.
+func (l *Lab) SmallDisks() *Lab {
+	l.smallDisks = true
+	return l
+}
+
+const smallDiskSize = "size=1g"
+
+func (h *Host) mountSmallDisk() {
+	if err := os.MkdirAll(h.DataDir, 0o700); err != nil {
+		h.t.Fatal(err)
+	}
+	if err := unix.Mount("tmpfs", h.DataDir, "tmpfs", 0, "mode=0700,"+smallDiskSize); err != nil {
+		h.t.Fatalf("mount a disk on %s: %v", h.DataDir, err)
+	}
+	h.smallDisk = true
+}
+
+// FillDisk takes all free space of the host's data disk, until free is called or the
+// test ends. It needs SmallDisks.
+func (h *Host) FillDisk() (free func()) {
+	h.t.Helper()
+	if !h.smallDisk {
+		h.t.Fatalf("%s has no disk of its own to fill: call SmallDisks first", h.Name)
+	}
+	f, err := os.CreateTemp(h.DataDir, "filler")
+	if err == nil {
+		err = os.Remove(f.Name()) // the space stays taken while the file is open
+	}
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	free = sync.OnceFunc(func() { f.Close() })
+	h.t.Cleanup(free)
+	for size, step := int64(0), int64(16<<20); step >= int64(os.Getpagesize()); {
+		switch err := unix.Fallocate(int(f.Fd()), 0, size, step); {
+		case err == nil:
+			size += step
+		case errors.Is(err, unix.ENOSPC):
+			step /= 2
+		case !errors.Is(err, unix.EINTR):
+			h.t.Fatalf("fill the disk of %s: %v", h.Name, err)
+		}
+	}
+	return free
 }

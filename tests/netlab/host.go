@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,15 +26,20 @@ type Host struct {
 	Addr    string // on the switch
 	DataDir string
 	RunDir  string
-	LogFile string // of the daemon
-	with    string // directory of its programs; "": those of the tree
+	LogFile string   // of the daemon
+	Env     []string // added to the environment of the daemon
+	with    string   // directory of its programs; "": those of the tree
 
 	mu     sync.Mutex // guards what follows
 	daemon *exec.Cmd  // nil while none runs
 	ended  chan error // the daemon's Wait
 	loaded map[string]bool
 
-	marks []string // of the engines that have run; of the test's goroutine
+	// These belong to the test's goroutine.
+	marks     []string // of the engines that have run
+	flags     []string // of the daemon's last start
+	unplugged bool     // powered off
+	smallDisk bool     // DataDir is a mount point
 }
 
 // Client makes a machine without a daemon, to reach others from outside.
@@ -76,12 +82,19 @@ func (l *Lab) newHost(dataDir string) *Host {
 	h.DataDir, h.RunDir, h.LogFile = filepath.Join(dir, "data"), filepath.Join(dir, "run"), filepath.Join(dir, "daemon.log")
 	if dataDir != "" {
 		h.DataDir = dataDir
+	} else if l.smallDisks {
+		h.mountSmallDisk()
 	}
 	l.t.Cleanup(h.dropCgroups) // at the very end, also when the rest ends early
 	l.t.Cleanup(func() {
 		defer func() { // also when the teardown ends early
 			if l.t.Failed() {
 				l.t.Logf("daemon log of %s:\n%s", h.NetNS, tail(h.LogFile, 16<<10))
+			}
+			if h.smallDisk {
+				if err := removeHostDir(h.DataDir); err != nil {
+					l.t.Error(err)
+				}
 			}
 			if err := removeHostDir(dir); err != nil {
 				l.t.Errorf("remove %s: %v", dir, err)
@@ -98,6 +111,8 @@ func (h *Host) Start(flags ...string) {
 	if h.running() {
 		h.t.Fatalf("%s runs a daemon already", h.Name)
 	}
+	h.flags = flags
+	h.plug(true)
 	logFile, err := os.OpenFile(h.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		h.t.Fatal(err)
@@ -107,6 +122,7 @@ func (h *Host) Start(flags ...string) {
 	// A host name of its own, as machines have: the daemon and its containers see it.
 	cmd := h.command(context.Background(), "unshare", append([]string{"--uts", "sh", "-c", `hostname "$0" && exec "$@"`, h.Name, h.Bin("dhow")}, args...)...)
 	cmd.Stdout, cmd.Stderr = logFile, logFile
+	cmd.Env = append(os.Environ(), h.Env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		h.t.Fatal(err)
@@ -126,6 +142,9 @@ func (h *Host) Start(flags ...string) {
 	})
 	h.remember()
 }
+
+// DaemonLog returns what the host's daemons have logged so far.
+func (h *Host) DaemonLog() string { return tail(h.LogFile, math.MaxInt) }
 
 // Bin is the path of one of the programs that the host runs.
 func (h *Host) Bin(name string) string {

@@ -25,8 +25,9 @@ type Lab struct {
 	ports  []string     // of the switch, one for each machine
 	cut    map[cut]bool // ways that are cut
 
-	images   []string // see Preload
-	inMemory bool     // new hosts keep their files on a tmpfs
+	images     []string // see Preload
+	inMemory   bool     // new hosts keep their files on a tmpfs
+	smallDisks bool     // see SmallDisks
 }
 
 var labs atomic.Int32
