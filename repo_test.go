@@ -137,6 +137,9 @@ var layers = []struct {
 	{[]string{"", "tests/..."}, []string{"..."}, "tests see all"},
 }
 
+// wallClock may be imported wherever package time may be asked for the time.
+const wallClock = "internal/wallclock"
+
 func TestImportsFollowTheLayers(t *testing.T) {
 	for _, f := range sources(t) {
 		if f.test {
@@ -155,7 +158,7 @@ func TestImportsFollowTheLayers(t *testing.T) {
 		}
 		for _, imp := range f.imports() {
 			own, ok := strings.CutPrefix(imp, module+"/")
-			if !ok || within(own, layers[row].may...) || within("...", layers[row].may...) || own == f.dir {
+			if !ok || own == wallClock || within(own, layers[row].may...) || within("...", layers[row].may...) || own == f.dir {
 				continue
 			}
 			t.Errorf("%s imports %s: %s", f.path, own, layers[row].reason)
@@ -249,6 +252,8 @@ var impure = map[string][]string{
 	"crypto/rand": {"*"},
 	"os":          {"Getenv", "Open", "ReadFile", "Hostname", "Environ", "Stat"},
 	"log/slog":    {"*"},
+
+	module + "/" + wallClock: {"*"},
 }
 
 func TestPurePackagesStayPure(t *testing.T) {

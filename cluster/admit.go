@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/dhow-project/dhow/cluster/allocate"
 	"github.com/dhow-project/dhow/cluster/identity"
 	"github.com/dhow-project/dhow/cluster/state"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -76,7 +76,7 @@ func joiningNode(snap *state.Snapshot, key string, role stack.Role) stack.Node {
 			return *n
 		}
 	}
-	return stack.Node{ID: newID(), Role: role, Created: time.Now().UnixNano(), Edits: 1, Joining: key}
+	return stack.Node{ID: newID(), Role: role, Created: wallclock.Now().UnixNano(), Edits: 1, Joining: key}
 }
 
 // checkAdmission runs without the write lock, so that unauthenticated requests can

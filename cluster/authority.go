@@ -4,11 +4,11 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/dhow-project/dhow/cluster/identity"
 	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/cluster/vault"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -27,7 +27,7 @@ type authority struct{ keys vault.Sealer }
 
 // generate creates the CA, the join tokens and the first gossip key.
 func (a authority) generate(c *state.Cluster) error {
-	ca, err := identity.NewCA(c.ID, time.Now())
+	ca, err := identity.NewCA(c.ID, wallclock.Now())
 	if err != nil {
 		return err
 	}

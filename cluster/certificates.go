@@ -3,10 +3,10 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/dhow-project/dhow/cluster/identity"
 	"github.com/dhow-project/dhow/cluster/state"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -62,7 +62,7 @@ func (m *Manager) issueCertificates(c *state.Cluster, n *stack.Node, csr []byte)
 	if validity == 0 {
 		validity = identity.DefaultValidity
 	}
-	if p.Certificate, err = ca.Sign(csr, identity.Peer{Node: n.ID, Cluster: c.ID, Role: n.Role}, validity, time.Now()); err != nil {
+	if p.Certificate, err = ca.Sign(csr, identity.Peer{Node: n.ID, Cluster: c.ID, Role: n.Role}, validity, wallclock.Now()); err != nil {
 		return p, fmt.Errorf("%w: %w", runtime.ErrInvalid, err)
 	}
 	if p.Gossip, err = m.GossipKeys(); err != nil {
@@ -102,7 +102,7 @@ func (m *Manager) RotateCA(ctx context.Context, opt RotateCA) error {
 		if err != nil {
 			return err
 		}
-		if ca, err = ca.Rotate(time.Now()); err != nil {
+		if ca, err = ca.Rotate(wallclock.Now()); err != nil {
 			return err
 		}
 		if c.CA, err = m.authority.sealCA(ca); err != nil {

@@ -8,11 +8,11 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/dhow-project/dhow/cluster/address"
 	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/cluster/view"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -79,7 +79,7 @@ func (m *Manager) allocateEndpoint(ctx context.Context, snap *state.Snapshot, e 
 			e.IPv4, e.IPv6 = a.IPv4, a.IPv6
 		}
 	}
-	if err := m.enter(ctx, e, time.Now().UnixNano()); err != nil {
+	if err := m.enter(ctx, e, wallclock.Now().UnixNano()); err != nil {
 		m.addresses.Reset() // the outcome is unknown
 		return e, err
 	}

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/dhow-project/dhow/cluster/state"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -113,7 +113,7 @@ func (m *Manager) upgradeRecords(snap *state.Snapshot) ([]state.Change, error) {
 	if c == nil || !c.Open {
 		return changes, nil
 	}
-	ingress, err := m.networks.EnsureIngress(snap, c, time.Now().UnixNano())
+	ingress, err := m.networks.EnsureIngress(snap, c, wallclock.Now().UnixNano())
 	if err != nil {
 		m.log.Error("the ingress network cannot be made: published ports reach tasks of their own node only", "error", err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/cluster/view"
+	"github.com/dhow-project/dhow/internal/wallclock"
 )
 
 // Evaluating the revisions of a large stack is expensive. followHistory therefore
@@ -20,7 +21,8 @@ const (
 func (m *Manager) followHistory(ctx context.Context) error {
 	for {
 		changed, began := m.store.Changed(), time.Now()
-		ended, again := view.Outcomes(m.store.Snapshot(), began)
+		ended, again := view.Outcomes(m.store.Snapshot(), wallclock.Now())
+		again = wallclock.Monotonic(again)
 		changes := make([]state.Change, len(ended))
 		for i := range ended {
 			changes[i].Outcome = &ended[i]

@@ -7,6 +7,7 @@ import (
 
 	"github.com/dhow-project/dhow/cluster/address"
 	"github.com/dhow-project/dhow/cluster/loop"
+	"github.com/dhow-project/dhow/internal/wallclock"
 )
 
 // reconcile runs rounds of reconciliation and scheduling until ctx ends.
@@ -71,7 +72,8 @@ func (m *Manager) round(ctx context.Context, l *loop.Loop) (time.Time, error) {
 		return time.Time{}, err
 	}
 	defer m.write.Unlock()
-	return l.Round(ctx, time.Now())
+	next, err := l.Round(ctx, wallclock.Now())
+	return wallclock.Monotonic(next), err
 }
 
 // wait blocks until changed is closed or the time at (zero: never). It returns false

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"time"
 
 	"github.com/dhow-project/dhow/cluster/address"
 	"github.com/dhow-project/dhow/cluster/allocate"
@@ -15,6 +14,7 @@ import (
 	"github.com/dhow-project/dhow/cluster/seal"
 	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/cluster/vault"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -98,7 +98,7 @@ func (m *Manager) bootstrap(ctx context.Context) error {
 	}
 	defer m.write.Unlock()
 	snap := m.store.Snapshot()
-	now := time.Now().UnixNano()
+	now := wallclock.Now().UnixNano()
 	var changes []state.Change
 	if snap.Cluster() == nil {
 		changes = append(changes, state.Change{Cluster: &state.Cluster{ID: newID(), Created: now, Format: state.Format}})

@@ -3,12 +3,12 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/dhow-project/dhow/cluster/allocate"
 	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/cluster/view"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -34,7 +34,7 @@ func (m *Manager) CreateNetwork(ctx context.Context, n stack.Network) (stack.Net
 		return n, fmt.Errorf("create network %s: it exists: %w", n.Name, runtime.ErrConflict)
 	}
 	n.Stack, n.Key, n.External = "", "", false
-	rec, err := m.networks.Network(snap, n, allocate.Used(snap), time.Now().UnixNano())
+	rec, err := m.networks.Network(snap, n, allocate.Used(snap), wallclock.Now().UnixNano())
 	if err != nil {
 		return n, err
 	}

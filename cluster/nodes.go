@@ -10,10 +10,10 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/dhow-project/dhow/cluster/identity"
 	"github.com/dhow-project/dhow/cluster/state"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -230,7 +230,7 @@ func (m *Manager) Hello(ctx context.Context, facts stack.Node) error {
 	n.Joining = ""
 	n.Addr, n.Gossip = cmp.Or(n.Addr, old.Addr), cmp.Or(n.Gossip, old.Gossip)
 	if n.Down {
-		n.Down, n.Fenced, n.Message, n.Since = false, false, "", time.Now().UnixNano()
+		n.Down, n.Fenced, n.Message, n.Since = false, false, "", wallclock.Now().UnixNano()
 	}
 	m.formats.set(n.ID, facts.Format)
 	if why := tooOld(snap, &n, m.formats.get(n.ID)); why != "" && n.Role == stack.RoleManager {

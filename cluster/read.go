@@ -1,9 +1,8 @@
 package cluster
 
 import (
-	"time"
-
 	"github.com/dhow-project/dhow/cluster/view"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -25,7 +24,7 @@ func (m *Manager) StackSince(name string, index uint64) (stack.Status, bool, err
 
 // History returns the revisions of a stack, the newest first.
 func (m *Manager) History(name string) ([]stack.Revision, error) {
-	return view.History(m.store.Snapshot(), name, time.Now())
+	return view.History(m.store.Snapshot(), name, wallclock.Now())
 }
 
 // Locate finds the container of a task; see view.Locate.

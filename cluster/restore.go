@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"time"
 
 	"github.com/dhow-project/dhow/cluster/consensus"
 	"github.com/dhow-project/dhow/cluster/seal"
 	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/cluster/vault"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -40,7 +40,7 @@ func (m *Manager) RestoreSnapshot(ctx context.Context, r io.Reader) error {
 		if err != nil {
 			return err
 		}
-		return s.Apply(h.Index, state.Command{Time: time.Now().UnixNano(), Changes: changes})
+		return s.Apply(h.Index, state.Command{Time: wallclock.Now().UnixNano(), Changes: changes})
 	})
 	if err != nil {
 		return leadership(err)

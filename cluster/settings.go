@@ -6,11 +6,11 @@ import (
 	"encoding/pem"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/dhow-project/dhow/cluster/allocate"
 	"github.com/dhow-project/dhow/cluster/identity"
 	"github.com/dhow-project/dhow/cluster/state"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -46,7 +46,7 @@ func (m *Manager) OpenCluster(ctx context.Context, self stack.Node, set Settings
 		}
 		c.Open, c.Settings = true, set
 		c.Version++
-		c.Updated = time.Now().UnixNano()
+		c.Updated = wallclock.Now().UnixNano()
 		mesh, err := m.networks.EnsureIngress(snap, &c, c.Updated)
 		if err != nil {
 			return err
@@ -151,7 +151,7 @@ func (m *Manager) changeCluster(ctx context.Context, version uint64, change func
 		return err
 	}
 	c.Version++
-	c.Updated = time.Now().UnixNano()
+	c.Updated = wallclock.Now().UnixNano()
 	_, err = m.write.Propose(ctx, []state.Change{{Cluster: &c}})
 	return err
 }

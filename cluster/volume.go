@@ -6,10 +6,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/dhow-project/dhow/cluster/dispatch"
 	"github.com/dhow-project/dhow/cluster/state"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 )
 
@@ -50,7 +50,7 @@ func (m *Manager) BindVolume(ctx context.Context, name, node string, made bool) 
 		next.Labels = map[string]string{}
 	}
 	next.Labels[restoredLabel] = holdersBefore(next.Labels[restoredLabel], next.Node, node)
-	next.Node, next.Created = node, time.Now().UnixNano()
+	next.Node, next.Created = node, wallclock.Now().UnixNano()
 	if _, err := m.write.Propose(ctx, []state.Change{{Volume: &next}}); err != nil {
 		return fmt.Errorf("bind volume %s: %w", name, err)
 	}
@@ -75,7 +75,7 @@ func (m *Manager) ClaimVolume(ctx context.Context, name, node string) error {
 	case snap.Node(node) == nil:
 		return fmt.Errorf("claim volume %s: node %s: %w", name, node, runtime.ErrNotFound)
 	}
-	if _, err := m.write.Propose(ctx, []state.Change{{Volume: &state.Volume{Name: name, Node: node, Created: time.Now().UnixNano()}}}); err != nil {
+	if _, err := m.write.Propose(ctx, []state.Change{{Volume: &state.Volume{Name: name, Node: node, Created: wallclock.Now().UnixNano()}}}); err != nil {
 		return fmt.Errorf("claim volume %s: %w", name, err)
 	}
 	return nil

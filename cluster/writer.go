@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"time"
 
 	"github.com/dhow-project/dhow/cluster/consensus"
 	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/internal/durable"
+	"github.com/dhow-project/dhow/internal/wallclock"
 )
 
 // writer serializes the commands of one manager. A caller holds the lock from taking
@@ -50,7 +50,7 @@ func (w *writer) Propose(ctx context.Context, changes []state.Change) (uint64, e
 	if len(changes) == 0 {
 		return w.store.Snapshot().Index(), nil
 	}
-	index, err := w.raft.Apply(ctx, state.Command{Time: time.Now().UnixNano(), Changes: changes})
+	index, err := w.raft.Apply(ctx, state.Command{Time: wallclock.Now().UnixNano(), Changes: changes})
 	return index, leadership(err)
 }
 

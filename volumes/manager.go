@@ -14,9 +14,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/dhow-project/dhow/internal/durable"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/volumes/internal/fsx"
 	"github.com/dhow-project/dhow/volumes/internal/swap"
@@ -187,7 +187,7 @@ func (m *Manager) ensure(ctx context.Context, s Spec, fill func(dir string) erro
 	if e, err := m.existing(s, fill != nil); e != nil || err != nil {
 		return e, err
 	}
-	v := Volume{Name: s.Name, Driver: s.Driver, Options: s.Options, Labels: s.Labels, Created: time.Now().UTC(), Anonymous: anonymous}
+	v := Volume{Name: s.Name, Driver: s.Driver, Options: s.Options, Labels: s.Labels, Created: wallclock.Now().UTC(), Anonymous: anonymous}
 	if _, ok := s.Labels[AnonymousLabel]; ok {
 		v.Anonymous = true
 	}
@@ -330,7 +330,7 @@ func (m *Manager) entry(name string) (*entry, error) {
 
 func (m *Manager) publish(action, name string, attrs map[string]string) {
 	if m.cfg.Publish != nil {
-		m.cfg.Publish(runtime.Event{Type: "volume", Action: action, ID: name, Attrs: attrs, Time: time.Now()})
+		m.cfg.Publish(runtime.Event{Type: "volume", Action: action, ID: name, Attrs: attrs, Time: wallclock.Now()})
 	}
 }
 

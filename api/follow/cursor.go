@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dhow-project/dhow/api/client"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 )
 
@@ -70,7 +71,7 @@ func (f *follower) stream(ctx context.Context, cur *cursor) error {
 // It returns false and no error if the node stays unreachable.
 func (f *follower) readToExit(ctx context.Context, cur *cursor) (exited bool, err error) {
 	for failures := 0; ; {
-		opened := time.Now()
+		opened := wallclock.Now()
 		latest, err := f.cluster.readLog(ctx, &cur.container, cur.next, f.deliver)
 		cur.advance(latest, opened)
 		if !latest.IsZero() && failures > 0 {

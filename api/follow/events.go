@@ -13,6 +13,7 @@ import (
 
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/api/client"
+	"github.com/dhow-project/dhow/internal/wallclock"
 )
 
 // discoveryInterval is how often a stream of events looks for nodes that have joined.
@@ -44,7 +45,7 @@ func (c *Cluster) Events(ctx context.Context, opt EventOptions, each func(api.Ev
 	if err != nil { // a daemon without cluster support; any other cause fails the next request too
 		peers = []api.Peer{{Self: true}}
 	}
-	since, now := opt.Since, time.Now()
+	since, now := opt.Since, wallclock.Now()
 	r.several.Store(len(peers) > 1)
 	if len(peers) > 1 && !opt.Unsorted && since.Before(now) { // one node sends its history in order by itself
 		if !opt.Until.IsZero() && !opt.Until.After(now) {
@@ -137,7 +138,7 @@ func (r *eventReader) live(ctx context.Context, peers []api.Peer, since time.Tim
 	for _, p := range peers {
 		start(p, since)
 	}
-	since = cmp.Or(since, time.Now())
+	since = cmp.Or(since, wallclock.Now())
 	for sleep(discovery, discoveryInterval) {
 		peers, _ := r.cluster.daemon.Peers(discovery) // after an error the next round asks again
 		for _, p := range peers {
@@ -158,13 +159,13 @@ type eventCursor struct {
 
 // expired reports whether Until has passed.
 func (r *eventReader) expired() bool {
-	return !r.opt.Until.IsZero() && !time.Now().Before(r.opt.Until)
+	return !r.opt.Until.IsZero() && !wallclock.Now().Before(r.opt.Until)
 }
 
 // follow delivers the events of one node and resumes after its outages.
 func (r *eventReader) follow(ctx context.Context, p api.Peer, cur *eventCursor) error {
 	for {
-		opened := time.Now()
+		opened := wallclock.Now()
 		err := r.read(ctx, p, cur.since, r.opt.Until, func(e api.EventMessage) error {
 			cur.since = time.Unix(0, e.TimeNano+1)
 			r.cluster.recovered(p.ID)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/api/client"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -41,7 +42,7 @@ var errStopped = errors.New("nothing runs")
 
 // followLogs delivers the past output of list in order, and then live output.
 func (c *Cluster) followLogs(ctx context.Context, list []Container, opt LogOptions, each func(Line) error) error {
-	now, req := time.Now(), opt.request()
+	now, req := wallclock.Now(), opt.request()
 	if len(list) > 1 && opt.Until.IsZero() && !opt.Since.After(now) {
 		past := req
 		past.Until = now

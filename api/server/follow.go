@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/api/client"
 	"github.com/dhow-project/dhow/api/follow"
+	"github.com/dhow-project/dhow/internal/wallclock"
 )
 
 func (s *server) followRoutes() {
@@ -80,7 +80,7 @@ func clusterEvents(w http.ResponseWriter, r *http.Request, self *client.Client) 
 	}
 	opt := follow.EventOptions{Stack: r.URL.Query().Get("stack"), Services: servicesParam(r), Filters: client.Filters(f), Since: since, Until: until}
 	out := &jsonStream{w: w}
-	if now := time.Now(); until.IsZero() || until.After(now) {
+	if now := wallclock.Now(); until.IsZero() || until.After(now) {
 		if since.IsZero() {
 			opt.Since, opt.Unsorted = now, true // the headers go out before the nodes are asked
 		}

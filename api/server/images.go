@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/storage"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 )
 
@@ -143,7 +144,7 @@ func (s *server) imageFilter(r *http.Request, f filters) (func(*runtime.Image) b
 	if err != nil {
 		return nil, err
 	}
-	until, err := f.until(time.Now())
+	until, err := f.until(wallclock.Now())
 	if err != nil {
 		return nil, err
 	}

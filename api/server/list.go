@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"github.com/dhow-project/dhow/api"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -62,7 +63,7 @@ func (s *server) listContainers(w http.ResponseWriter, r *http.Request) error {
 	}
 	sort.SliceStable(everything, func(i, j int) bool { return everything[i].Created.After(everything[j].Created) })
 	all := flag(r, "all") || limit > 0 || len(f["status"]) > 0 || len(f["exited"]) > 0
-	out, now := []container.Summary{}, time.Now()
+	out, now := []container.Summary{}, wallclock.Now()
 	for i := range everything {
 		c := &everything[i]
 		if !all && !alive(c.State.Status) || !keep(c) {

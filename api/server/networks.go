@@ -14,6 +14,7 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -337,7 +338,7 @@ func (s *server) pruneNetworks(w http.ResponseWriter, r *http.Request, m Manager
 	if err != nil {
 		return err
 	}
-	until, err := f.until(time.Now())
+	until, err := f.until(wallclock.Now())
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/dhow-project/dhow/api/client"
 	"github.com/dhow-project/dhow/api/readiness"
 	"github.com/dhow-project/dhow/api/rollout"
+	"github.com/dhow-project/dhow/internal/wallclock"
 )
 
 func (s *server) readinessRoutes() {
@@ -38,7 +39,7 @@ func stackReady(w http.ResponseWriter, r *http.Request, self *client.Client) err
 	if err != nil {
 		return err
 	}
-	return ok(w, readiness.Check(st, target, time.Now()))
+	return ok(w, readiness.Check(st, target, wallclock.Now()))
 }
 
 func targetParams(r *http.Request) (readiness.Target, error) {

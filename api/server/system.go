@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/dhow-project/dhow/api"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 )
 
@@ -94,7 +95,7 @@ func (s *server) info(w http.ResponseWriter, r *http.Request) error {
 			Authorization: []string{}, Log: []string{"json-file", "local", "none"}},
 		MemoryLimit: true, SwapLimit: true, CPUCfsPeriod: true, CPUCfsQuota: true, CPUShares: true, CPUSet: true, PidsLimit: true,
 		OomKillDisable: !v2, IPv4Forwarding: true, NFd: openFiles(), NGoroutines: goruntime.NumGoroutine(),
-		SystemTime: time.Now().Format(time.RFC3339Nano), LoggingDriver: "json-file",
+		SystemTime: wallclock.Now().Format(time.RFC3339Nano), LoggingDriver: "json-file",
 		CgroupDriver: first(f.CgroupDriver, "cgroupfs"), CgroupVersion: map[bool]string{true: "2", false: "1"}[v2],
 		KernelVersion: kernelVersion(), OSType: goruntime.GOOS, Architecture: machine(), IndexServerAddress: "https://index.docker.io/v1/",
 		RegistryConfig: &registry.ServiceConfig{IndexConfigs: map[string]*registry.IndexInfo{
@@ -185,7 +186,7 @@ func (s *server) containerUsage(r *http.Request, out *api.DiskUsage) error {
 	if err != nil {
 		return err
 	}
-	now := time.Now()
+	now := wallclock.Now()
 	for i := range all {
 		sum := toSummary(&all[i], now)
 		if sum.SizeRw, sum.SizeRootFs, err = s.sizes(r.Context(), &all[i]); err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/dhow-project/dhow/cluster/state"
+	"github.com/dhow-project/dhow/internal/wallclock"
 )
 
 // Snapshot writes a snapshot now and compacts the log.
@@ -39,7 +40,7 @@ func (l *Log) SetSnapshotThreshold(commands uint64) error {
 // is the cluster's. It needs no disk. Extra goes into the header as it is.
 func (l *Log) Save(w io.Writer, extra map[string][]byte) (Header, error) {
 	snap := l.cfg.Store.Snapshot()
-	h := Header{Format: archiveFormat, Index: snap.Index(), Term: l.raft.CurrentTerm(), Time: time.Now().UTC(), Extra: extra}
+	h := Header{Format: archiveFormat, Index: snap.Index(), Term: l.raft.CurrentTerm(), Time: wallclock.Now().UTC(), Extra: extra}
 	if c := snap.Cluster(); c != nil {
 		h.Cluster = c.ID
 	}
@@ -97,7 +98,7 @@ func (l *Log) restore(ctx context.Context, r io.Reader, edit func(*state.Store, 
 		return Header{}, l.outcome(err)
 	}
 	// The state speaks of its own old index until the next command: readers wait for indexes to grow.
-	if _, err := l.Apply(ctx, state.Command{Time: time.Now().UnixNano()}); err != nil {
+	if _, err := l.Apply(ctx, state.Command{Time: wallclock.Now().UnixNano()}); err != nil {
 		return Header{}, err
 	}
 	return h, nil

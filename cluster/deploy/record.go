@@ -11,6 +11,7 @@ import (
 	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/cluster/vault"
 	"github.com/dhow-project/dhow/cluster/view"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/stack"
 	"github.com/dhow-project/dhow/stack/plan"
 )
@@ -19,7 +20,7 @@ import (
 // wait for. A dry run builds the command too, because that can fail, for example
 // when no subnet is free.
 func (d *Deployer) record(ctx context.Context, snap *state.Snapshot, r resolved, p *plan.Plan) (uint64, error) {
-	changes, err := d.command(snap, r, p, time.Now().UnixNano())
+	changes, err := d.command(snap, r, p, wallclock.Now().UnixNano())
 	if err != nil || r.DryRun {
 		return 0, err
 	}

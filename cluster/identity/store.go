@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/dhow-project/dhow/internal/durable"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 )
 
@@ -41,13 +42,13 @@ type Store struct {
 // Option of OpenStore.
 type Option func(*Store)
 
-// Clock replaces time.Now.
+// Clock replaces wallclock.Now.
 func Clock(now func() time.Time) Option { return func(s *Store) { s.now = now } }
 
 // OpenStore reads dir, making it if need be. A fresh store has nothing: a node
 // alone needs no certificate. Expired certificates are no error.
 func OpenStore(dir string, opts ...Option) (*Store, error) {
-	s := &Store{dir: dir, now: time.Now, changed: make(chan struct{})}
+	s := &Store{dir: dir, now: wallclock.Now, changed: make(chan struct{})}
 	for _, o := range opts {
 		o(s)
 	}

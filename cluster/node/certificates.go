@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/internal/wallclock"
 )
 
 // minRenewInterval is the minimum time between two renewals.
@@ -20,10 +21,10 @@ func (ms *membership) renewCertificates(ctx context.Context) error {
 		seen, installed := ms.client.Changed(), ms.n.id.Changed()
 		at := ms.n.id.RenewAt()
 		if v := ms.client.View(); v.Roots != "" && v.Roots != cluster.RootsDigest(ms.n.id.Roots()) {
-			at = time.Now()
+			at = wallclock.Now()
 		}
 		// Wake up regularly, because the wall clock may jump during the wait.
-		timer := time.NewTimer(min(time.Until(at), clockPollInterval))
+		timer := time.NewTimer(min(wallclock.Until(at), clockPollInterval))
 		select {
 		case <-ctx.Done():
 			timer.Stop()
@@ -31,7 +32,7 @@ func (ms *membership) renewCertificates(ctx context.Context) error {
 		case <-seen:
 		case <-installed:
 		case <-timer.C:
-			if time.Now().Before(at) {
+			if wallclock.Now().Before(at) {
 				break
 			}
 			if _, err := ms.renew(ctx); err != nil && ctx.Err() == nil {

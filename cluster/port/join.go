@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dhow-project/dhow/cluster/identity"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 )
 
@@ -24,7 +25,7 @@ func JoinClient(ctx context.Context, addr string, token identity.Token, timeout 
 	if err != nil {
 		return nil, fmt.Errorf("ask %s for its certificate authority: %w", addr, err)
 	}
-	cfg, err := identity.JoinTLS(token, roots, time.Now())
+	cfg, err := identity.JoinTLS(token, roots, wallclock.Now())
 	if err != nil {
 		return nil, fmt.Errorf("join through %s: %w", addr, err)
 	}

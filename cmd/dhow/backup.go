@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
@@ -16,6 +15,7 @@ import (
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/internal/outfile"
 	"github.com/dhow-project/dhow/internal/table"
+	"github.com/dhow-project/dhow/internal/wallclock"
 )
 
 func backupCmds(a *app) []*cobra.Command {
@@ -123,7 +123,7 @@ func backupsCmd(a *app) *cobra.Command {
 			return table.Print(a.out, a.fit(o), list, []table.Column[api.Backup]{
 				{Head: "BACKUP", Value: func(b api.Backup) string { return b.ID }},
 				{Head: "VOLUME", Value: func(b api.Backup) string { return b.Volume }, Min: 12},
-				{Head: "CREATED", Value: func(b api.Backup) string { return units.HumanDuration(time.Since(b.Created)) + " ago" }},
+				{Head: "CREATED", Value: func(b api.Backup) string { return units.HumanDuration(wallclock.Since(b.Created)) + " ago" }},
 				{Head: "FILES", Value: func(b api.Backup) string { return fmt.Sprint(b.Files) }},
 				{Head: "SIZE", Value: func(b api.Backup) string { return units.HumanSize(float64(b.Bytes)) }},
 				{Head: "STORED", Value: func(b api.Backup) string { return units.HumanSize(float64(b.Stored)) }},

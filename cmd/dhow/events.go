@@ -13,6 +13,7 @@ import (
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/api/follow"
 	"github.com/dhow-project/dhow/internal/plain"
+	"github.com/dhow-project/dhow/internal/wallclock"
 )
 
 func eventsCmd(a *app) *cobra.Command {
@@ -32,7 +33,7 @@ is left out until it is back: a line on standard error says so.`,
 			default:
 				return usagef("--format %s: use json", format)
 			}
-			since, until, err := when.parse(time.Now())
+			since, until, err := when.parse(wallclock.Now())
 			if err != nil {
 				return err
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/api/client"
 	"github.com/dhow-project/dhow/internal/table"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/stack/plan"
 )
 
@@ -54,7 +55,7 @@ the stack is taken down.`,
 			}
 			return table.Print(a.out, a.fit(o), rows, []table.Column[revisionRow]{
 				{Head: "REVISION", Value: revisionWord},
-				{Head: "WHEN", Value: func(r revisionRow) string { return units.HumanDuration(time.Since(r.Time)) + " ago" }},
+				{Head: "WHEN", Value: func(r revisionRow) string { return units.HumanDuration(wallclock.Since(r.Time)) + " ago" }},
 				{Head: "NODE", Value: func(r revisionRow) string { return r.Node }},
 				{Head: "RESULT", Value: func(r revisionRow) string { return r.Result + suffix(": ", r.Message) }, Min: 12},
 				{Head: "CHANGES", Value: changesWord, Min: 20},

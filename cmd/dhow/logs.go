@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dhow-project/dhow/api/follow"
+	"github.com/dhow-project/dhow/internal/wallclock"
 )
 
 type logsFlags struct {
@@ -61,7 +62,7 @@ func (f logsFlags) options(stackName string, services []string) (opt follow.LogO
 		}
 		opt.Tail = &n
 	}
-	opt.Since, opt.Until, err = f.period.parse(time.Now())
+	opt.Since, opt.Until, err = f.period.parse(wallclock.Now())
 	return opt, err
 }
 

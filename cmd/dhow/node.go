@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/swarm"
@@ -16,6 +15,7 @@ import (
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/api/client"
 	"github.com/dhow-project/dhow/internal/table"
+	"github.com/dhow-project/dhow/internal/wallclock"
 )
 
 func nodeCmd(a *app) *cobra.Command {
@@ -278,7 +278,7 @@ func (a *app) taskLines(ctx context.Context, nodes []string, f client.Filters, h
 	rows := make([]taskLine, 0, len(tasks))
 	for _, t := range tasks {
 		r := taskLine{ID: t.ID, Name: name[t.ServiceID], Node: host[t.NodeID], DesiredState: capital(string(t.DesiredState)), Error: t.Status.Err,
-			CurrentState: capital(string(t.Status.State)) + " " + strings.ToLower(units.HumanDuration(time.Since(t.Status.Timestamp))) + " ago"}
+			CurrentState: capital(string(t.Status.State)) + " " + strings.ToLower(units.HumanDuration(wallclock.Since(t.Status.Timestamp))) + " ago"}
 		if t.Slot > 0 {
 			r.Name += fmt.Sprintf("-%d", t.Slot)
 		}

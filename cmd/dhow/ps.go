@@ -20,6 +20,7 @@ import (
 	"github.com/dhow-project/dhow/api/client"
 	"github.com/dhow-project/dhow/api/follow"
 	"github.com/dhow-project/dhow/internal/table"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -277,7 +278,7 @@ func containerRow(project string, ct follow.Container) psRow {
 		ID: ct.ID, Name: ct.Name(), Names: ct.Name(), Image: ct.Image, Command: strconv.Quote(ct.Command),
 		Project: project, Service: ct.Service(), State: string(ct.State), Status: ct.Status,
 		CreatedAt:  time.Unix(ct.Created, 0).Format("2006-01-02 15:04:05 -0700 MST"),
-		RunningFor: units.HumanDuration(time.Since(time.Unix(ct.Created, 0))) + " ago",
+		RunningFor: units.HumanDuration(wallclock.Since(time.Unix(ct.Created, 0))) + " ago",
 		Publishers: []publisher{},
 	}
 	if m := exited.FindStringSubmatch(ct.Status); m != nil {

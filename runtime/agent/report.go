@@ -5,6 +5,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -37,7 +38,7 @@ func (r *reporter) put(task string, st stack.TaskStatus) {
 	if old, ok := r.sent[task]; ok && same(old, st) {
 		return
 	}
-	st.Time = time.Now().UTC()
+	st.Time = wallclock.Now().UTC()
 	r.sent[task], r.pending[task] = st, st
 	if r.due == nil && !r.busy {
 		r.due = time.After(gather)

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/health"
 	"github.com/dhow-project/dhow/stack"
@@ -91,9 +92,9 @@ func (e *Engine) watchHealth(c *container, r *run, cfg health.Config, started ti
 // probe runs the health check once, as Docker records it: -1 when it did not
 // come to an end.
 func (e *Engine) probe(ctx context.Context, c *container, cfg health.Config) runtime.HealthResult {
-	res := runtime.HealthResult{Start: time.Now()}
+	res := runtime.HealthResult{Start: wallclock.Now()}
 	code, output, err := e.command(ctx, c, runtime.ExecSpec{Args: cfg.Args}, health.MaxOutput)
-	res.End, res.ExitCode, res.Output = time.Now(), code, output
+	res.End, res.ExitCode, res.Output = wallclock.Now(), code, output
 	switch {
 	case ctx.Err() == context.DeadlineExceeded:
 		res.ExitCode, res.Output = -1, fmt.Sprintf("Health check exceeded timeout (%v)%s", cfg.Timeout, prefixed(": ", output))

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/health"
 	"github.com/dhow-project/dhow/runtime/oci"
@@ -58,7 +58,7 @@ func (e *Engine) prepareRecord(ctx context.Context, id string, spec stack.Contai
 	if err != nil {
 		return record{}, nil, err
 	}
-	rec := record{ID: id, Created: time.Now(), Spec: spec, ImageID: img.ID, Image: img.Config, Limited: true}
+	rec := record{ID: id, Created: wallclock.Now(), Spec: spec, ImageID: img.ID, Image: img.Config, Limited: true}
 	if err := e.defaults(&rec); err != nil {
 		return record{}, nil, err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/shim"
 	"github.com/dhow-project/dhow/runtime/shim/lease"
@@ -66,7 +67,7 @@ func (e *Engine) settle(c *container) shim.Exit {
 	exit, err := shim.Cleanup(context.Background(), dir)
 	if err != nil {
 		e.log.Error("container left behind by its shim", "container", c.name(), "error", err)
-		return shim.Exit{Code: 255, At: time.Now(), Error: err.Error()}
+		return shim.Exit{Code: 255, At: wallclock.Now(), Error: err.Error()}
 	}
 	return exit
 }
@@ -142,13 +143,13 @@ func (e *Engine) recordExit(c *container, exit shim.Exit) (again bool, delay tim
 	st.Pid, st.ExitCode, st.OOMKilled, st.Error = 0, exit.Code, exit.OOMKilled, exit.Error
 	st.FinishedAt = exit.At
 	if st.FinishedAt.IsZero() {
-		st.FinishedAt = time.Now()
+		st.FinishedAt = wallclock.Now()
 	}
 	if st.Unhealthy {
 		st.Error = "stopped because it was unhealthy"
 		st.ExitCode = max(st.ExitCode, 1)
 	}
-	again, delay = decideRestart(c.rec.Spec.Restart, c.st, time.Now())
+	again, delay = decideRestart(c.rec.Spec.Restart, c.st, wallclock.Now())
 	again = again && !c.keep && exit.Error != lease.Ended // another node may run it next
 	st.Status = runtime.Exited
 	if again {

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/health"
 	"github.com/dhow-project/dhow/stack"
@@ -153,7 +153,7 @@ func (e *Engine) revive(c *container, why string) {
 func (e *Engine) sever(c *container, r *run, how parting, why string) {
 	var now *runtime.Health
 	if how != together {
-		at := time.Now()
+		at := wallclock.Now()
 		now = &runtime.Health{Status: health.Unhealthy, FailingStreak: 1, Log: []runtime.HealthResult{{Start: at, End: at, ExitCode: 1, Output: why}}}
 	}
 	c.mu.Lock()

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/shim/lease"
 	"github.com/dhow-project/dhow/stack"
@@ -119,7 +120,7 @@ func (e *Engine) attempt(ctx context.Context, c *container) error {
 		c.mu.Unlock()
 		return nil
 	}
-	now, count, attempts := time.Now(), c.st.RestartCount, c.st.Attempts
+	now, count, attempts := wallclock.Now(), c.st.RestartCount, c.st.Attempts
 	if !c.st.Rejoins {
 		c.st.RestartCount++
 	}
@@ -141,7 +142,7 @@ func (e *Engine) attempt(ctx context.Context, c *container) error {
 		e.spawn(func() { e.restartWhenFree(c, busy) })
 		return busy
 	}
-	st.StartedAt, st.FinishedAt, st.ExitCode, st.Error, st.Pid = now, time.Now(), startExitCode(err), err.Error(), 0
+	st.StartedAt, st.FinishedAt, st.ExitCode, st.Error, st.Pid = now, wallclock.Now(), startExitCode(err), err.Error(), 0
 	again, delay := decideRestart(c.rec.Spec.Restart, *st, st.FinishedAt)
 	if again {
 		st.Status = runtime.Restarting
@@ -168,5 +169,5 @@ func (e *Engine) restartWhenFree(c *container, busy *volumes.BusyError) {
 
 // stoppedState is the state of a container that nothing is known about.
 func stoppedState() state {
-	return state{State: runtime.State{Status: runtime.Exited, ExitCode: 255, FinishedAt: time.Now()}}
+	return state{State: runtime.State{Status: runtime.Exited, ExitCode: 255, FinishedAt: wallclock.Now()}}
 }

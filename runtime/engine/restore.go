@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/overlaynet"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/health"
@@ -82,7 +83,7 @@ func (e *Engine) findRuns(ctx context.Context, all []*container) map[string]*fou
 
 func (e *Engine) findRun(ctx context.Context, c *container, dir string, hasBundle bool) *found {
 	lost := func(why string) *found {
-		return &found{exit: &shim.Exit{Code: 255, At: time.Now(), Error: why}}
+		return &found{exit: &shim.Exit{Code: 255, At: wallclock.Now(), Error: why}}
 	}
 	if c.st.Boot != e.boot {
 		return lost("the machine went down")

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/overlaynet"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/shim"
@@ -187,7 +188,7 @@ func (b *bundle) launch(ctx context.Context) error {
 	c.run, c.unsure = b.run, false
 	st := &c.st
 	st.Status, st.Pid, st.ExitCode, st.Error, st.OOMKilled, st.Unhealthy = runtime.Running, pid, 0, "", false, false
-	st.StartedAt, st.FinishedAt, st.Boot = time.Now(), time.Time{}, e.boot
+	st.StartedAt, st.FinishedAt, st.Boot = wallclock.Now(), time.Time{}, e.boot
 	st.Connected, st.Sandbox, st.Health = b.net, b.sandbox, nil
 	st.Joined, st.Rejoins, c.severed = b.share.joined, false, nil
 	probe, checked := b.rec.probe()
@@ -221,7 +222,7 @@ func (b *bundle) launch(ctx context.Context) error {
 func (e *Engine) failed(c *container, cause error) {
 	c.mu.Lock()
 	st := &c.st
-	st.Pid, st.Error, st.ExitCode, st.FinishedAt = 0, cause.Error(), startExitCode(cause), time.Now()
+	st.Pid, st.Error, st.ExitCode, st.FinishedAt = 0, cause.Error(), startExitCode(cause), wallclock.Now()
 	if st.Status != runtime.Created {
 		st.Status = runtime.Exited
 	}

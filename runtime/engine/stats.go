@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 )
 
@@ -29,7 +30,7 @@ func (e *Engine) Stats(_ context.Context, ref string) (*runtime.Stats, error) {
 	if !running {
 		return nil, fmt.Errorf("stats of container %s: %w", rec.Name, runtime.ErrNotRunning)
 	}
-	s := &runtime.Stats{Time: time.Now(), OnlineCPUs: goruntime.NumCPU(), SystemNanos: systemNanos()}
+	s := &runtime.Stats{Time: wallclock.Now(), OnlineCPUs: goruntime.NumCPU(), SystemNanos: systemNanos()}
 	path := e.cgroupPath(rec)
 	if e.facts.CgroupV2 {
 		readV2(filepath.Join(cgroupRoot, path), s)

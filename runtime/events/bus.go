@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 )
 
@@ -40,7 +41,7 @@ func (b *Bus) Publish(e runtime.Event) {
 		return
 	}
 	if e.Time.IsZero() {
-		e.Time = time.Now()
+		e.Time = wallclock.Now()
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -70,7 +71,7 @@ func (b *Bus) Subscribe(ctx context.Context, since, until time.Time) <-chan runt
 	for _, e := range past {
 		s.ch <- e
 	}
-	left := time.Until(until)
+	left := wallclock.Until(until)
 	if ctx.Err() != nil || (!until.IsZero() && left <= 0) {
 		close(s.ch)
 		return s.ch

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 )
 
@@ -43,7 +44,7 @@ func Start(cfg Config, started time.Time, have runtime.Health, probe func(contex
 }
 
 func (m *Monitor) armLocked() {
-	d, early := Delay(m.health, time.Now(), m.started, m.cfg)
+	d, early := Delay(m.health, wallclock.Now(), m.started, m.cfg)
 	m.early = early
 	m.timer = time.AfterFunc(d, m.run)
 }

@@ -10,13 +10,13 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"time"
 
 	"github.com/containerd/containerd/v2/pkg/archive/compression"
 	"github.com/containerd/platforms"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 )
 
@@ -51,7 +51,7 @@ func (s *Store) commit(ctx context.Context, containerID, imageID string, n runti
 		return writeLayer(ctx, w, filepath.Join(dir, upperDir), found)
 	})
 	if err == nil && s.cfg.Publish != nil {
-		s.cfg.Publish(runtime.Event{Type: "container", Action: "commit", ID: containerID, Time: time.Now(),
+		s.cfg.Publish(runtime.Event{Type: "container", Action: "commit", ID: containerID, Time: wallclock.Now(),
 			Attrs: map[string]string{"comment": n.Comment, "imageID": id, "imageRef": n.Name}})
 	}
 	return id, err

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/images"
@@ -18,6 +17,7 @@ import (
 	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 )
 
@@ -37,7 +37,7 @@ type madeFields struct {
 
 // configOn is the config of an image that adds one layer to base.
 func (s *Store) configOn(ctx context.Context, base *resolved, n runtime.NewImage) (*madeConfig, error) {
-	now := time.Now().UTC()
+	now := wallclock.Now().UTC()
 	c := &madeConfig{Comment: n.Comment}
 	if base != nil {
 		var below configFile

@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/opencontainers/go-digest"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 )
 
@@ -105,7 +106,7 @@ func (s *Store) keptFor(ctx context.Context, groups map[digest.Digest]*group) ma
 		s.log.Warn("a prune keeps all images that stacks have had, as the cluster does not tell which they need", "error", err)
 	}
 	for _, g := range list {
-		st := g.standing(0, time.Now())
+		st := g.standing(0, wallclock.Now())
 		kept[st.id] = a.Wanted[st.id] != "" || err != nil && st.used != ""
 	}
 	return kept
@@ -132,7 +133,7 @@ func (s *Store) ClearOutdated(ctx context.Context) (runtime.PruneReport, error) 
 	byID := map[string]*group{}
 	for _, g := range groups {
 		byID[g.image.info.ID] = g
-		list = append(list, g.standing(len(inUse[g.image.info.ID]), time.Now()))
+		list = append(list, g.standing(len(inUse[g.image.info.ID]), wallclock.Now()))
 	}
 	var removals []removal
 	for _, id := range outdated(list, a) {

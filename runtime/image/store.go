@@ -27,6 +27,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/dhow-project/dhow/internal/durable"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 )
 
@@ -219,5 +220,5 @@ func (s *Store) publish(action, id, name string) {
 		return
 	}
 	s.cfg.Publish(runtime.Event{Type: "image", Action: action, ID: id,
-		Attrs: map[string]string{"name": name}, Time: time.Now()})
+		Attrs: map[string]string{"name": name}, Time: wallclock.Now()})
 }

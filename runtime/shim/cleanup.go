@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 )
 
@@ -45,7 +46,7 @@ func cleanup(ctx context.Context, dir string) (Exit, error) {
 	}
 	x, err := ReadExit(dir)
 	if errors.Is(err, runtime.ErrNotFound) {
-		x = Exit{Code: 137, Signal: 9, At: time.Now().UTC(), Error: "the shim was killed"}
+		x = Exit{Code: 137, Signal: 9, At: wallclock.Now().UTC(), Error: "the shim was killed"}
 		err = writeExit(dir, x)
 	}
 	if err != nil {

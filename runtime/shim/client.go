@@ -7,8 +7,8 @@ import (
 	"os"
 	"sync"
 	"syscall"
-	"time"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/shim/wire"
 )
@@ -108,7 +108,7 @@ func (c *Client) disconnected() {
 	if !closed && !known {
 		x, err := ReadExit(c.dir)
 		if err != nil {
-			x = Exit{Code: 137, Signal: 9, At: time.Now().UTC(), Error: "the shim was killed", Lost: true}
+			x = Exit{Code: 137, Signal: 9, At: wallclock.Now().UTC(), Error: "the shim was killed", Lost: true}
 		}
 		c.finish(x)
 	}

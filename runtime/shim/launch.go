@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/shim/wire"
 )
@@ -161,7 +162,7 @@ func spawn(binary string, c Config, listener int) (pid int, err error) {
 // container.
 func environment() []string {
 	env := []string{"GOMAXPROCS=1", "GOGC=20"}
-	for _, name := range []string{"PATH", "HOME", "XDG_RUNTIME_DIR"} {
+	for _, name := range []string{"PATH", "HOME", "XDG_RUNTIME_DIR", wallclock.Variable} {
 		if v, ok := os.LookupEnv(name); ok {
 			env = append(env, name+"="+v)
 		}

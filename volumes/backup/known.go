@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/dhow-project/dhow/internal/durable"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 )
 
@@ -113,7 +114,7 @@ func (s *Service) openKnown(ctx context.Context, open Opener, repo string, creat
 	used := s.known.used(dir)
 	engine, err := open(ctx, repo, create && used.IsZero())
 	if err == nil {
-		if err := s.known.note(dir, time.Now()); err != nil {
+		if err := s.known.note(dir, wallclock.Now()); err != nil {
 			s.cfg.Log.Warn("repository not remembered", "repository", dir, "error", err)
 		}
 		return engine, nil

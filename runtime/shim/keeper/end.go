@@ -4,6 +4,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime/shim/lease"
 	"github.com/dhow-project/dhow/runtime/shim/wire"
 )
@@ -21,7 +22,7 @@ const (
 // initEnded begins the end: the container's first process has gone.
 func (k *keeper) initEnded(ws syscall.WaitStatus) {
 	k.exit.Code, k.exit.Signal = exitCode(ws)
-	k.exit.At = time.Now()
+	k.exit.At = wallclock.Now()
 	k.exit.OOMKilled = k.oomKilled() // before the cgroup is removed
 	if k.lapsed() && k.exit.Signal == uint64(syscall.SIGKILL) {
 		k.exit.Error = lease.Ended
@@ -31,7 +32,7 @@ func (k *keeper) initEnded(ws syscall.WaitStatus) {
 
 // failed is the end of a container that could not be started.
 func (k *keeper) failed(text string) {
-	k.exit = wire.ExitMsg{Code: startCode(text), At: time.Now(), Error: text}
+	k.exit = wire.ExitMsg{Code: startCode(text), At: wallclock.Now(), Error: text}
 	// The runtime has written its message to the container's stderr, too.
 	k.main.closeAll()
 	k.remove()
@@ -61,7 +62,7 @@ func (k *keeper) removed() {
 			if x.pid != 0 {
 				syscall.Kill(x.pid, syscall.SIGKILL)
 			}
-			x.exit = wire.ExitMsg{Code: 137, Signal: 9, At: time.Now()}
+			x.exit = wire.ExitMsg{Code: 137, Signal: 9, At: wallclock.Now()}
 			x.tell()
 		}
 	})
@@ -82,7 +83,7 @@ func (k *keeper) finish() {
 	k.finished = true
 	k.main.drain()
 	k.main.closeAll()
-	k.log.Close(time.Now())
+	k.log.Close(wallclock.Now())
 	x := k.exit
 	if err := writeFile(k.cfg.Dir+"/exit.json", exitJSON(x.Code, x.Signal, x.OOMKilled, x.At, x.Error)); err != nil {
 		complain("exit.json: " + err.Error())

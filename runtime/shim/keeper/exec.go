@@ -4,6 +4,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime/shim/wire"
 )
 
@@ -112,7 +113,7 @@ func (k *keeper) exec(c *conn, id uint32, m wire.ExecMsg) {
 func (x *execution) ended(ws syscall.WaitStatus) {
 	x.pid = 0
 	x.exit.Code, x.exit.Signal = exitCode(ws)
-	x.exit.At = time.Now()
+	x.exit.At = wallclock.Now()
 	x.waiting = false
 	x.drain()
 	if x.done() {

@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime/shim/logs/record"
 	"github.com/dhow-project/dhow/runtime/shim/wire"
 )
@@ -102,7 +103,7 @@ func start(env []string) (*keeper, error) {
 	logCfg := record.Config{Driver: cfg.LogDriver, Path: cfg.LogPath, MaxSize: int64(cfg.LogMaxSize), MaxFiles: int(cfg.LogMaxFiles)}
 	// An error leaves a Writer that counts what it drops: a full disk must
 	// not keep a container from running.
-	k.log, _ = record.Open(logCfg, time.Now())
+	k.log, _ = record.Open(logCfg, wallclock.Now())
 	k.main = session{k: k, tty: cfg.TTY, log: k.log, held: true}
 	k.main.in.s = &k.main
 

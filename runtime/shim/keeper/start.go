@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime/shim/lease"
 	"github.com/dhow-project/dhow/runtime/shim/logs/record"
 	"github.com/dhow-project/dhow/runtime/shim/wire"
@@ -72,7 +73,7 @@ func (k *keeper) run(c *conn, id uint32) {
 
 // running notes the start and begins to read the output.
 func (k *keeper) running(pid int) {
-	k.phase, k.pid, k.began = wire.PhaseRunning, pid, time.Now()
+	k.phase, k.pid, k.began = wire.PhaseRunning, pid, wallclock.Now()
 	if k.cfg.TTY {
 		k.main.openTTY(k.master, k.cfg.Stdin)
 		if k.cfg.Rows > 0 && k.cfg.Cols > 0 {

@@ -4,6 +4,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime/shim/logs/record"
 	"github.com/dhow-project/dhow/runtime/shim/wire"
 )
@@ -132,7 +133,7 @@ func (s *session) read(src *source) bool {
 	s.k.used()
 	p := s.k.buf[:n]
 	if s.log != nil {
-		s.log.Write(record.Stream(src.stream-wire.Stdout), p, time.Now())
+		s.log.Write(record.Stream(src.stream-wire.Stdout), p, wallclock.Now())
 	}
 	s.broadcast(src.stream, p)
 	return true
@@ -163,7 +164,7 @@ func (s *session) closeSource(src *source) {
 	syscall.Close(src.fd)
 	src.fd = -1
 	if s.log != nil {
-		s.log.End(record.Stream(src.stream-wire.Stdout), time.Now())
+		s.log.End(record.Stream(src.stream-wire.Stdout), wallclock.Now())
 	}
 	if s.onDone != nil && s.done() {
 		s.onDone()

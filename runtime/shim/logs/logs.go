@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/runtime/shim/logs/record"
 )
@@ -34,7 +35,7 @@ func Follow(ctx context.Context, path string, o runtime.LogOptions, stop <-chan 
 		return r.readAll(ctx)
 	}
 	if !o.Until.IsZero() {
-		until, cancel := context.WithDeadline(ctx, o.Until)
+		until, cancel := context.WithDeadline(ctx, wallclock.Monotonic(o.Until))
 		defer cancel()
 		err := r.follow(until, stop)
 		if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {

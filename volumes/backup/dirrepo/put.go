@@ -11,11 +11,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/dhow-project/dhow/internal/durable"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/volumes"
 	"github.com/dhow-project/dhow/volumes/backup"
 	"github.com/dhow-project/dhow/volumes/backup/archive"
@@ -48,7 +48,7 @@ func (r *Repo) put(meta backup.Info, write tree) (info backup.Info, err error) {
 	if err := volumes.CheckName(meta.Volume); err != nil {
 		return meta, err
 	}
-	meta.Created = time.Now().UTC()
+	meta.Created = wallclock.Now().UTC()
 	meta.ID = newID(meta.Created)
 	tmp, held, err := r.begin(meta.ID)
 	if err != nil {

@@ -1,0 +1,67 @@
+package wallclock
+
+import (
+	"sync/atomic"
+	"syscall"
+	"time"
+	"unsafe"
+)
+
+// Variable is the environment variable with which a test names an offset file. The
+// file holds the nanoseconds to add to the machine's clock, as an int64 in the
+// machine's byte order. A change takes effect at once.
+const Variable = "DHOW_TEST_CLOCK"
+
+var offset = testOffset() // nil outside tests
+
+// Now returns the date and time. The result has no monotonic reading, so it compares
+// in the same way before and after it was stored.
+func Now() time.Time {
+	now := time.Now().Round(0)
+	if offset != nil {
+		return now.Add(time.Duration(offset.Load()))
+	}
+	return now
+}
+
+// Since returns the age of a timestamp. It is negative if the clock was set back.
+func Since(t time.Time) time.Duration { return Now().Sub(t) }
+
+// Until returns the time that is left until a date.
+func Until(t time.Time) time.Duration { return t.Sub(Now()) }
+
+// Monotonic converts a date to an instant of package time, which later jumps of the
+// clock do not move. The zero time stays zero.
+func Monotonic(t time.Time) time.Time {
+	if t.IsZero() {
+		return t
+	}
+	left := Until(t) // read first, so that the result is never early
+	return time.Now().Add(left)
+}
+
+func testOffset() *atomic.Int64 {
+	path, _ := syscall.Getenv(Variable)
+	if path == "" {
+		return nil
+	}
+	shared, err := MapOffset(path)
+	if err != nil {
+		panic(Variable + "=" + path + ": " + err.Error())
+	}
+	return shared
+}
+
+// MapOffset maps an existing offset file for the rest of the process's life.
+func MapOffset(path string) (*atomic.Int64, error) {
+	fd, err := syscall.Open(path, syscall.O_RDWR|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer syscall.Close(fd)
+	mem, err := syscall.Mmap(fd, 0, 8, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED)
+	if err != nil {
+		return nil, err
+	}
+	return (*atomic.Int64)(unsafe.Pointer(&mem[0])), nil
+}
