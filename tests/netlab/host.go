@@ -80,6 +80,7 @@ func (l *Lab) newHost(dataDir string) *Host {
 		l.t.Fatal(err)
 	}
 	h.DataDir, h.RunDir, h.LogFile = filepath.Join(dir, "data"), filepath.Join(dir, "run"), filepath.Join(dir, "daemon.log")
+	h.installClock()
 	if dataDir != "" {
 		h.DataDir = dataDir
 	} else if l.smallDisks {
@@ -122,7 +123,7 @@ func (h *Host) Start(flags ...string) {
 	// A host name of its own, as machines have: the daemon and its containers see it.
 	cmd := h.command(context.Background(), "unshare", append([]string{"--uts", "sh", "-c", `hostname "$0" && exec "$@"`, h.Name, h.Bin("dhow")}, args...)...)
 	cmd.Stdout, cmd.Stderr = logFile, logFile
-	cmd.Env = append(os.Environ(), h.Env...)
+	cmd.Env = append(cmd.Env, h.Env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		h.t.Fatal(err)
@@ -232,7 +233,9 @@ func (h *Host) teardown() {
 // command is a program inside the host's network namespace. nsenter, unlike
 // `ip netns exec`, leaves /sys and with it the cgroups alone.
 func (h *Host) command(ctx context.Context, program string, args ...string) *exec.Cmd {
-	return exec.CommandContext(ctx, "nsenter", append([]string{"--net=/run/netns/" + h.NetNS, program}, args...)...)
+	cmd := exec.CommandContext(ctx, "nsenter", append([]string{"--net=/run/netns/" + h.NetNS, program}, args...)...)
+	cmd.Env = h.environ()
+	return cmd
 }
 
 // Result of a command.
@@ -277,7 +280,7 @@ func (h *Host) exec(in Input, program string, args ...string) Result {
 	cmd := h.command(ctx, program, args...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr, cmd.Dir, cmd.Stdin = &stdout, &stderr, in.Dir, strings.NewReader(in.Stdin)
-	cmd.Env = append(os.Environ(), in.Env...)
+	cmd.Env = append(cmd.Env, in.Env...)
 	cmd.WaitDelay = 5 * time.Second
 	err := cmd.Run()
 	r := Result{Args: append([]string{filepath.Base(program)}, args...), Stdout: stdout.String(), Stderr: stderr.String(), Code: cmd.ProcessState.ExitCode()}
