@@ -100,6 +100,7 @@ type JoinOptions struct {
 	Listen, Advertise, DataPath string // as in InitOptions
 	Remotes                     []string
 	Token                       string
+	Rejoin                      bool // a member reconnects to its cluster instead of refusing; Token is optional then
 	Availability                stack.Availability
 }
 

@@ -26,6 +26,11 @@ func (c *Client) JoinSwarm(ctx context.Context, req swarm.JoinRequest) error {
 	return c.post(ctx, docker+"/swarm/join", nil, req, nil)
 }
 
+// RejoinSwarm reconnects a member to its cluster at req.RemoteAddrs. The token is optional.
+func (c *Client) RejoinSwarm(ctx context.Context, req swarm.JoinRequest) error {
+	return c.post(ctx, "/dhow/v1/swarm/rejoin", nil, req, nil)
+}
+
 // LeaveSwarm takes the node out of its cluster.
 func (c *Client) LeaveSwarm(ctx context.Context, force bool) error {
 	q := url.Values{}

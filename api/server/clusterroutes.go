@@ -43,6 +43,7 @@ func (s *server) clusterRoutes() {
 	s.onNodes("GET /dhow/v1/locate", read, s.locateContainer)
 	s.onLeader("GET /dhow/v1/networks", read, s.networkNouns)
 	s.onLeader("GET /dhow/v1/networks/{id}", read, s.viewNetwork)
+	s.onCluster("POST /dhow/v1/swarm/rejoin", s.rejoinSwarm)
 	s.onSwarm("GET /dhow/v1/swarm/snapshot", read, s.saveSnapshot)
 	s.onSwarm("PUT /dhow/v1/swarm/snapshot", once, s.restoreSnapshot)
 	s.onCluster("POST /dhow/v1/swarm/snapshot/inspect", s.inspectSnapshot)

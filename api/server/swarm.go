@@ -53,7 +53,19 @@ func (s *server) initSwarm(w http.ResponseWriter, r *http.Request) error {
 	return ok(w, node)
 }
 
+// joinSwarm refuses on a member, because programs written for Docker rely on that.
 func (s *server) joinSwarm(w http.ResponseWriter, r *http.Request) error {
+	return s.join(w, r, false)
+}
+
+func (s *server) rejoinSwarm(w http.ResponseWriter, r *http.Request) error {
+	if s.Cluster.Local().State == cluster.Alone {
+		return say(cluster.ErrInSwarm, "This node is not part of a swarm")
+	}
+	return s.join(w, r, true)
+}
+
+func (s *server) join(w http.ResponseWriter, r *http.Request, rejoin bool) error {
 	var req swarm.JoinRequest
 	if err := readJSON(w, r, &req); err != nil {
 		return err
@@ -61,7 +73,7 @@ func (s *server) joinSwarm(w http.ResponseWriter, r *http.Request) error {
 	switch {
 	case len(req.RemoteAddrs) == 0:
 		return invalid("at least one RemoteAddr is required to join")
-	case req.JoinToken == "":
+	case req.JoinToken == "" && !rejoin:
 		return invalid("JoinToken: a join token is required, `dhow swarm join-token worker` on a manager prints one")
 	}
 	avail, err := toAvailability(req.Availability)
@@ -69,7 +81,7 @@ func (s *server) joinSwarm(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	err = s.Cluster.Join(r.Context(), cluster.JoinOptions{Listen: req.ListenAddr, Advertise: req.AdvertiseAddr, DataPath: req.DataPathAddr,
-		Remotes: req.RemoteAddrs, Token: req.JoinToken, Availability: avail})
+		Remotes: req.RemoteAddrs, Token: req.JoinToken, Rejoin: rejoin, Availability: avail})
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/dhow-project/dhow/cluster"
@@ -69,26 +70,23 @@ func (n *Node) Join(ctx context.Context, opt cluster.JoinOptions) error {
 	n.transitionMu.Lock()
 	defer n.transitionMu.Unlock()
 	ms := n.current()
-	if ms.record() != nil {
-		return fmt.Errorf("this node is already part of a swarm. Use `dhow swarm leave` to leave this swarm and join another one: %w", cluster.ErrInSwarm)
+	if ms.record() != nil && !opt.Rejoin {
+		return errAlreadyMember
 	}
-	if stacks := ms.currentManager().Stacks(); len(stacks) > 0 {
-		return fmt.Errorf("this machine runs stack %s on its own; take it down first, or join with a machine that has none: %w", stacks[0].Stack.Name, runtime.ErrConflict)
+	remotes, err := remoteAddrs(opt.Remotes)
+	if err != nil {
+		return err
+	}
+	if ms.record() != nil {
+		opt.Remotes = remotes
+		return n.rejoin(ctx, ms, opt)
+	}
+	if err := checkNoStacks(ms.currentManager()); err != nil {
+		return err
 	}
 	token, err := identity.ParseToken(opt.Token)
 	if err != nil {
 		return err
-	}
-	if len(opt.Remotes) == 0 {
-		return fmt.Errorf("join: the address of a manager is missing: %w", runtime.ErrInvalid)
-	}
-	var remotes []string
-	for _, r := range opt.Remotes {
-		remote, err := withDefaultPort(r, DefaultPort)
-		if err != nil {
-			return err
-		}
-		remotes = append(remotes, remote)
 	}
 	m, err := n.newRecord(ctx, opt.Listen, opt.Advertise, remotes[0])
 	if err != nil {
@@ -102,6 +100,37 @@ func (n *Node) Join(ctx context.Context, opt cluster.JoinOptions) error {
 		return err
 	}
 	return n.requestTransition(ctx, func(ctx context.Context) error { return n.finishJoining(ctx, m, p) })
+}
+
+// remoteAddrs turns the addresses of a join into host:port.
+func remoteAddrs(given []string) ([]string, error) {
+	if len(given) == 0 {
+		return nil, fmt.Errorf("join: the address of a manager is missing: %w", runtime.ErrInvalid)
+	}
+	var remotes []string
+	for _, r := range given {
+		remote, err := withDefaultPort(r, DefaultPort)
+		if err != nil {
+			return nil, err
+		}
+		remotes = append(remotes, remote)
+	}
+	return remotes, nil
+}
+
+// checkNoStacks refuses a join that would discard the stacks of a solo node.
+func checkNoStacks(m *cluster.Manager) error {
+	var names []string
+	for _, s := range m.Stacks() {
+		names = append(names, s.Stack.Name)
+	}
+	switch len(names) {
+	case 0:
+		return nil
+	case 1:
+		return fmt.Errorf("this machine runs stack %s on its own; take it down first, or join with a machine that has none: %w", names[0], runtime.ErrConflict)
+	}
+	return fmt.Errorf("this machine runs stacks %s on its own; take them down first (`dhow -p NAME down` keeps the volumes), or join with a machine that has none: %w", strings.Join(names, ", "), runtime.ErrConflict)
 }
 
 // joinTimeout bounds a joining node's wait for a leader. It outlasts an election.

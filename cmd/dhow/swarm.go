@@ -197,33 +197,47 @@ func swarmJoinCmd(a *app) *cobra.Command {
 address will do, several may be given. Stacks of this node's own must have been taken down.`,
 		Example: "  dhow swarm join --token DHOWTKN-1-... 10.0.0.1:2377",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if token == "" {
-				return hinted{usagef("--token is missing"), "dhow swarm join-token worker     on a manager"}
-			}
-			c, err := a.startedDaemon(cmd.Context())
-			if err != nil {
-				return err
-			}
-			req := swarm.JoinRequest{ListenAddr: place.listen, AdvertiseAddr: place.advertise, DataPathAddr: place.dataPath,
+			req := swarm.JoinRequest{AdvertiseAddr: place.advertise, DataPathAddr: place.dataPath,
 				RemoteAddrs: args, JoinToken: strings.Join(strings.Fields(token), ""), Availability: swarm.NodeAvailability(place.availability)}
-			if err := c.JoinSwarm(cmd.Context(), req); err != nil {
-				return err
+			if cmd.Flags().Changed("listen-addr") { // otherwise a member keeps its own
+				req.ListenAddr = place.listen
 			}
-			info, err := c.Info(cmd.Context())
-			if err != nil {
-				return err
-			}
-			role := "worker"
-			if info.Swarm.ControlAvailable {
-				role = "manager"
-			}
-			fmt.Fprintf(a.out, "This node is part of the cluster, as a %s.\n", role)
-			return nil
+			return a.swarmJoin(cmd.Context(), req)
 		},
 	}
 	place.register(c)
 	c.Flags().StringVar(&token, "token", "", "join token, from dhow swarm join-token")
 	return c
+}
+
+func (a *app) swarmJoin(ctx context.Context, req swarm.JoinRequest) error {
+	c, err := a.startedDaemon(ctx)
+	if err != nil {
+		return err
+	}
+	info, err := c.Info(ctx)
+	switch {
+	case err != nil:
+		return err
+	case info.Swarm.LocalNodeState != swarm.LocalNodeStateInactive:
+		err = c.RejoinSwarm(ctx, req)
+	case req.JoinToken == "":
+		return hinted{usagef("--token is missing"), "dhow swarm join-token worker     on a manager"}
+	default:
+		err = c.JoinSwarm(ctx, req)
+	}
+	if err != nil {
+		return err
+	}
+	if info, err = c.Info(ctx); err != nil {
+		return err
+	}
+	role := "worker"
+	if info.Swarm.ControlAvailable {
+		role = "manager"
+	}
+	fmt.Fprintf(a.out, "This node is part of the cluster, as a %s.\n", role)
+	return nil
 }
 
 func swarmLeaveCmd(a *app) *cobra.Command {
