@@ -23,7 +23,7 @@ const (
 	seed = 0x64686f77
 )
 
-// spread makes the one rule of a pool's chain: to one of its backends, in
+// spread makes the rules of a pool's chain: to one of its backends, in
 // turns or by the client's address. Backends without a port get the packet on
 // the port that was asked for.
 func (b *batch) spread(ch *nftables.Chain, six bool, p desired.Pool) {
@@ -40,11 +40,7 @@ func (b *batch) spread(ch *nftables.Chain, six bool, p desired.Pool) {
 		valType = nftables.MustConcatSetType(addrType, nftables.TypeInetService)
 	}
 	if len(p.Backends) == 1 {
-		exprs := []expr.Any{&expr.Immediate{Register: reg1, Data: p.Backends[0].Addr.AsSlice()}}
-		if ports {
-			exprs = append(exprs, &expr.Immediate{Register: reg32s + width, Data: binaryutil.BigEndian.PutUint16(p.Backends[0].Port)})
-		}
-		b.addRule(ch, tagOf(p), append(exprs, nat))
+		b.addRule(ch, tagOf(p), toBackend(p.Backends[0], nat))
 		return
 	}
 	choice, order := turns(len(p.Backends)), b.begin(p.Backends)
@@ -63,6 +59,22 @@ func (b *batch) spread(ch *nftables.Chain, six bool, p desired.Pool) {
 		m.elems = append(m.elems, nftables.SetElement{Key: binaryutil.NativeEndian.PutUint32(uint32(i)), Val: val})
 	}
 	b.addRule(ch, tagOf(p), append(choice, m.lookup, nat), m)
+	// A commit that replaces the rule empties its map at once, while packets may still
+	// be passing the old rule. They must not go on untranslated.
+	fallback := toBackend(order[0], nat)
+	if p.Sticky {
+		fallback = rule(verdict(expr.VerdictDrop)) // the retransmission finds the client's own backend
+	}
+	b.addRule(ch, tagOf(p), fallback)
+}
+
+// toBackend translates to one fixed backend.
+func toBackend(to desired.Backend, nat *expr.NAT) []expr.Any {
+	exprs := []expr.Any{&expr.Immediate{Register: nat.RegAddrMin, Data: to.Addr.AsSlice()}}
+	if to.Port != 0 {
+		exprs = append(exprs, &expr.Immediate{Register: nat.RegProtoMin, Data: binaryutil.BigEndian.PutUint16(to.Port)})
+	}
+	return append(exprs, nat)
 }
 
 // begin is where turns begin: elsewhere on each node and in each pool. Else the
