@@ -135,6 +135,17 @@ func (m machine) unchanged(when string) {
 	}
 }
 
+// idleIsStopped waits until the agent has followed a state that fill has saved.
+func (m machine) idleIsStopped() {
+	m.Helper()
+	m.Until("the service that was stopped then is stopped again", func() error {
+		if s := m.lives()["shop-idle-1"].State; s.Status == "running" {
+			return fmt.Errorf("%+v", s)
+		}
+		return nil
+	})
+}
+
 func (m machine) edition(n string) {
 	m.Helper()
 	m.Compose(fmt.Sprintf(shop, n, n))
@@ -186,6 +197,7 @@ func upgradeMachine(t *testing.T, r Release) {
 		m.shell("rm -r cluster node && cp -a " + m.Dir + "/cluster " + m.Dir + "/node .")
 		m.install(r.Programs())
 		m.Start()
+		m.idleIsStopped()
 		m.unchanged("after the way back")
 		m.data("first")
 		before := m.lives()
@@ -332,6 +344,7 @@ func (m machine) comesBack(repo, snap string) {
 		}
 		return nil
 	})
+	m.idleIsStopped()
 	m.unchanged("after the restore of a snapshot")
 	m.data("first")
 }
