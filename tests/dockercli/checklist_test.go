@@ -343,8 +343,12 @@ func TestVersionsWithAndWithoutPrefix(t *testing.T) {
 	for _, v := range []string{"1.24", "1.40", "1.48"} { // the client speaks an older version too
 		cmd := d.Command("run", "--rm", "busybox", "echo", v)
 		cmd.Env = append(cmd.Env, "DOCKER_API_VERSION="+v)
-		if out, err := cmd.CombinedOutput(); err != nil || string(out) != v+"\n" {
-			t.Errorf("docker run with API %s: %v: %s", v, err, out)
+		// Before 1.25 the client removes the container itself, and it may log that its
+		// own exit has cancelled that request.
+		var stderr strings.Builder
+		cmd.Stderr = &stderr
+		if out, err := cmd.Output(); err != nil || string(out) != v+"\n" || v != "1.24" && stderr.Len() > 0 {
+			t.Errorf("docker run with API %s: %v: %s%s", v, err, out, &stderr)
 		}
 	}
 }
