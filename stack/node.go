@@ -34,6 +34,14 @@ type Node struct {
 	Ranges   []string `json:"ranges,omitempty"`   // addresses that the machine itself uses or has routes to, as CIDR: no network may overlap them
 	Addrs    []string `json:"addrs,omitempty"`    // IP addresses of its own, by which others may see it, without those of its containers' bridges
 	Problems []string `json:"problems,omitempty"` // what stands in the way of its containers' traffic
+
+	Machine Machine `json:"machine,omitzero"` // zero until the node reports one
+}
+
+// Machine tells the computer that runs a node from others with a copy of its disk.
+type Machine struct {
+	ID         string `json:"id,omitempty"`         // derived from its hardware
+	Generation uint64 `json:"generation,omitempty"` // of its disk; a copy with a lower one is outdated
 }
 
 // DisplayName returns the name for messages: the host name, or else the ID.
