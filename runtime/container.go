@@ -42,7 +42,11 @@ type Container struct {
 	Driver                                  string   `json:"driver,omitempty"` // of the root file system: "overlayfs"
 	ExecIDs                                 []string `json:"-"`
 	Severed                                 string   `json:"-"` // it runs, but what it shares with another container is gone: why
+	Held                                    bool     `json:"-"` // its restart after a reboot waits for its dependencies
 }
+
+// MachineDown is the State.Error of a container that a reboot or a power cut has ended.
+const MachineDown = "the machine went down"
 
 // State is the changing part of a container.
 type State struct {
