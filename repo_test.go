@@ -116,6 +116,7 @@ var layers = []struct {
 	{[]string{"runtime/runtimetest"}, []string{"stack", "runtime", "runtime/events"}, "a fake of the engine's callers"},
 	{[]string{"runtime/engine"}, []string{"stack", "runtime", "runtime/events", "runtime/oci", "runtime/health", "runtime/shim/...", "overlaynet", "volumes", "internal/durable", "internal/sparse"}, "drives its own tools; other subjects by their types only"},
 	{[]string{"cluster/state", "cluster/reconcile", "cluster/schedule"}, []string{"stack", "stack/plan", "cluster/state", "cluster/schedule"}, "pure subjects"},
+	{[]string{"cluster/startorder"}, []string{"stack", "runtime"}, "reaches the state and other nodes through functions that it is given"},
 	{[]string{"cluster/address"}, []string{"stack", "cluster/state", "overlaynet/ipam"}, "a pure subject; the leader and the nodes share one implementation of address pools"},
 	{[]string{"cluster/view"}, []string{"stack", "stack/plan", "runtime", "cluster/state", "cluster/schedule", "cluster/address"}, "pure functions of a snapshot"},
 	{[]string{"cluster/allocate", "cluster/vault"}, []string{"stack", "runtime", "cluster/state", "cluster/view", "cluster/seal"}, "they return changes; the caller stores them"},

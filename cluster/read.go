@@ -17,6 +17,19 @@ func (m *Manager) Stack(name string) (stack.Status, error) {
 	return view.Stack(m.store.Snapshot(), name)
 }
 
+// StackWithNodes is like Stack, and also describes the nodes of its tasks.
+func (m *Manager) StackWithNodes(name string) (stack.Status, error) {
+	snap := m.store.Snapshot()
+	st, err := view.Stack(snap, name)
+	st.Nodes = map[string]stack.TaskNode{}
+	for _, t := range st.Tasks {
+		if n := snap.Node(t.Node); n != nil {
+			st.Nodes[n.ID] = stack.TaskNode{Hostname: n.Hostname, Down: n.Down}
+		}
+	}
+	return st, err
+}
+
 // StackSince returns the status of a stack if it changed after index; see view.StackSince.
 func (m *Manager) StackSince(name string, index uint64) (stack.Status, bool, error) {
 	return view.StackSince(m.store.Snapshot(), name, index)

@@ -31,6 +31,8 @@ type Config struct {
 
 	// Agent runs this machine's tasks until ctx ends.
 	Agent func(ctx context.Context, node, cluster string, source agent.Source) error
+	// Statuses reads the statuses of a stack's tasks from this machine's containers.
+	Statuses func(ctx context.Context, stack string) (map[string]stack.TaskStatus, error)
 	// Lease is the path of the file that limits how long containers of exclusive
 	// services may run (see package lease).
 	Lease string

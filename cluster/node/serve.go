@@ -79,6 +79,7 @@ func (ms *membership) handler() http.Handler {
 	})
 	mux.HandleFunc("POST "+fetchPath, ms.handleFetch)
 	ms.handleAttachments(mux)
+	handleStartOrder(mux, ms)
 	mux.HandleFunc("POST "+portsPath, ms.handlePorts)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		ms.n.mu.Lock()

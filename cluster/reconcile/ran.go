@@ -54,6 +54,8 @@ func hasRun(t *stack.Task) bool {
 		return true
 	case stack.TaskFailed:
 		return !notStarted
+	case stack.TaskReady: // it may be waiting for its first restart, after a reboot for example
+		return restarts > 0 || t.Status.Followed == stack.DesiredRun && !t.Status.StoppedByHand()
 	}
 	return restarts > 0
 }

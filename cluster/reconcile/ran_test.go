@@ -16,6 +16,10 @@ func TestOnlyWhatIsNewWaitsForItsDependencies(t *testing.T) {
 		runs int // tasks of web on n2 in the end
 	}{
 		{"its node is lost", stack.Service{}, func(m *model) { m.lose("n1") }, 2},
+		{"its node is lost while it waits after a reboot", stack.Service{}, func(m *model) {
+			m.set("web", stack.TaskStatus{State: stack.TaskReady, ContainerID: "c", Followed: stack.DesiredRun})
+			m.lose("n1")
+		}, 2},
 		{"its node is removed", stack.Service{}, func(m *model) { m.lose("n1"); m.forget("n1") }, 2},
 		{"its node is drained", stack.Service{}, func(m *model) {
 			m.node("n1", func(n *stack.Node) { n.Availability = stack.Drain })

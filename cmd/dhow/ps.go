@@ -21,6 +21,7 @@ import (
 	"github.com/dhow-project/dhow/api/follow"
 	"github.com/dhow-project/dhow/internal/table"
 	"github.com/dhow-project/dhow/internal/wallclock"
+	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -176,6 +177,22 @@ func (a *app) reportHidden(hidden []psRow) {
 		why = "; without restart: or deploy.restart_policy what has ended stays so"
 	}
 	say(a.err, "not listed: %s (dhow ps --all)%s\n", what, why)
+	a.reportRebooted(hidden)
+}
+
+// reportRebooted names the services that a reboot has left stopped.
+func (a *app) reportRebooted(hidden []psRow) {
+	var services []string
+	for _, r := range hidden {
+		if r.stays && r.Message == runtime.MachineDown && !slices.Contains(services, r.Service) {
+			services = append(services, r.Service)
+		}
+	}
+	if len(services) == 0 {
+		return
+	}
+	say(a.err, "stopped by a reboot or power cut: %s\n", strings.Join(services, ", "))
+	say(a.err, "  try: dhow -p %s start %s (and set restart: unless-stopped for the next time)\n", hidden[0].Project, strings.Join(services, " "))
 }
 
 func (a *app) psRows(ctx context.Context, args []string, all bool) ([]psRow, error) {
@@ -212,10 +229,13 @@ func (a *app) psRows(ctx context.Context, args []string, all bool) ([]psRow, err
 		if len(st.Nodes) > 0 || a.cluster.Several() {
 			row.Node = ct.Node.Hostname
 		}
-		if !ct.Alive() {
+		switch t := tasks[ct.ID]; {
+		case waitsToStart(ct, t):
+			row.Message = t.Status.Message
+		case !ct.Alive():
 			row.idle = true
-			row.ended(tasks[ct.ID], st.Stack.Services[row.Service].Container.Restart)
-		} else if t := tasks[ct.ID]; t != nil && ct.State == container.StatePaused {
+			row.ended(t, st.Stack.Services[row.Service].Container.Restart)
+		case t != nil && ct.State == container.StatePaused:
 			row.Message = t.Status.Message // why a request has to wait, for example for a backup
 		}
 		rows = append(rows, row)
@@ -238,6 +258,12 @@ func (a *app) psRows(ctx context.Context, args []string, all bool) ([]psRow, err
 		return rows[i].Node < rows[j].Node
 	})
 	return rows, nil
+}
+
+// waitsToStart reports whether a container's node holds its start back.
+func waitsToStart(ct follow.Container, t *stack.Task) bool {
+	pending := ct.State == container.StateCreated || ct.State == container.StateRestarting
+	return pending && t != nil && strings.HasPrefix(t.Status.Message, "waits for ")
 }
 
 // ended adds the task's reason to the row of a container that does not run.

@@ -21,9 +21,11 @@ import (
 
 // runAgent runs the tasks that a cluster has for this node.
 func (n *node) runAgent(ctx context.Context, self, cluster string, source agent.Source) error {
+	n.agentCluster.Store(&cluster)
 	return agent.New(agent.Config{
 		Node: self, Cluster: cluster, Source: source, Engine: n.guardedEngine(false), Images: n.images,
 		Volumes: stackVolumes{n.volumes}, Events: n.bus, Log: n.cfg.Log.With("part", "agent"),
+		Gate: n.cluster.StartGate(), Booting: n.cfg.booting,
 	}).Run(ctx)
 }
 

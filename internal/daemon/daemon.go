@@ -42,6 +42,9 @@ func Run(ctx context.Context, cfg Config) error {
 		}
 		defer held.Close()
 	}
+	if err := cfg.noteReboot(); err != nil {
+		return err
+	}
 	if err := cfg.makePrivate(); err != nil {
 		return err
 	}
@@ -78,6 +81,7 @@ func (n *node) run(ctx context.Context, l net.Listener, started time.Time) error
 	g.Go(func() error { return named("volumes", n.setAside(ctx)) })
 	g.Go(func() error { return named("network", n.network.Run(ctx)) })
 	g.Go(func() error { return named("network events", n.publishNetworkEvents(ctx)) })
+	g.Go(func() error { return named("held containers", n.releaseUnclaimed(ctx)) })
 	ectx, letGo := context.WithCancel(context.WithoutCancel(ctx)) // of the engine, which backups need to their end
 	g.Go(func() error {
 		defer letGo()

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	goruntime "runtime"
 	"strings"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -46,7 +47,8 @@ type node struct {
 	builder *build.Builder
 	closers []func() error // in the order of opening
 
-	departure *departure
+	departure    *departure
+	agentCluster atomic.Pointer[string] // ID of the cluster whose agent runs; nil before the first
 }
 
 // open opens all parts; on an error those that are open are closed again.
@@ -144,7 +146,7 @@ func (n *node) openCluster(ctx context.Context) (err error) {
 		Agent: n.runAgent, Lease: filepath.Join(n.cfg.RunDir, "lease"), Drop: n.dropTasks, Inventory: n.inventory, TakeImage: n.takeImage, Ours: isContainerInterface,
 		PortsTaken: func(list []stack.Port) []string { return portsTaken(n.ports, list) },
 		MTU:        n.links.MTUOf, Ranges: n.links.Avoid, Addrs: n.links.Addrs, Problems: n.problems,
-		Plain: func() []string { return n.network.Plain() },
+		Plain: func() []string { return n.network.Plain() }, Statuses: n.taskStatuses,
 	})
 	if err == nil {
 		n.closers = append(n.closers, n.cluster.Close)

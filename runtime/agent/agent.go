@@ -358,6 +358,9 @@ func (a *Agent) step(ctx context.Context, id string, now time.Time) {
 		if act == Remove { // what it has is worth knowing also when it goes before that was reported
 			e.assignment.Task.Status.Anonymous = st.Anonymous
 		}
+		if act == Release && e.fails == 0 { // the managers must not take it for running while the gate is asked
+			a.set(e, st)
+		}
 		e.busy, e.renamed = true, e.renamed || act == Rename
 		var wanted context.Context
 		wanted, e.overtake = context.WithCancelCause(ctx)
@@ -429,7 +432,8 @@ func (a *Agent) failed(e *entry, err error) {
 	e.fails++
 	e.retry = time.Now().Add(backoff(e.fails))
 	waits := errors.Is(err, errWaiting) || errors.Is(err, runtime.ErrBusy)
-	if errors.Is(err, runtime.ErrBusy) { // nothing is wrong, and somebody waits for the task
+	var dependency *dependencyError
+	if errors.Is(err, runtime.ErrBusy) || errors.As(err, &dependency) { // nothing is wrong, and somebody waits for the task
 		e.retry = time.Now().Add(min(backoff(e.fails), busyAgain))
 	}
 	level := slog.LevelWarn

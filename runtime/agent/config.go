@@ -16,6 +16,8 @@ type Engine interface {
 	Start(ctx context.Context, ref string) error
 	Stop(ctx context.Context, ref, signal string, grace *time.Duration) error
 	Restart(ctx context.Context, ref, signal string, grace *time.Duration) error
+	// Release lets the restart policy start a container that is held after a reboot.
+	Release(ctx context.Context, ref string) error
 	// Serve says whether a container gets new requests; those it has go on.
 	Serve(ctx context.Context, ref string, on bool) error
 	Pause(ctx context.Context, ref string) error
@@ -65,6 +67,9 @@ type Config struct {
 	Events  Events
 	Log     *slog.Logger
 
+	Gate    Gate        // nil: nothing waits after a reboot
+	Booting func() bool // reports whether this machine has just rebooted; nil: never
+
 	Starts int // containers created and started at once; 0: twice the CPUs, at least 4
 	Stops  int // containers stopped and removed at once, most of it waiting; 0: 64
 }
@@ -72,6 +77,9 @@ type Config struct {
 func (c Config) withDefaults() Config {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
+	}
+	if c.Booting == nil {
+		c.Booting = func() bool { return false }
 	}
 	if c.Starts == 0 {
 		c.Starts = max(4, 2*goruntime.NumCPU())

@@ -11,5 +11,6 @@
 //
 // The engine restarts containers in place, as their restart policy says; the
 // agent reports it. What a person does to a container by hand is left alone
-// until the task asks for more than it did before.
+// until the task asks for more than it did before. After a reboot, the engine
+// holds containers with dependencies, and the agent releases them through its Gate.
 package agent

@@ -18,6 +18,7 @@ const (
 	Create   Action = "create"
 	Start    Action = "start"
 	Restart  Action = "restart"
+	Release  Action = "release" // a container that the engine holds after a reboot
 	Stop     Action = "stop"
 	Pause    Action = "pause"
 	Unpause  Action = "unpause"
@@ -85,6 +86,9 @@ func stopStep(c *runtime.Container, st stack.TaskStatus) (Action, stack.TaskStat
 }
 
 func pauseStep(c *runtime.Container, st stack.TaskStatus) (Action, stack.TaskStatus) {
+	if c != nil && c.Held {
+		return Release, st
+	}
 	if c != nil && c.State.Status == runtime.Running {
 		return Pause, st
 	}
@@ -109,6 +113,9 @@ func runStep(t stack.Task, o Observed, st stack.TaskStatus) (Action, stack.TaskS
 	case runtime.Created:
 		return Start, st
 	case runtime.Running, runtime.Restarting:
+		if o.Container.Held {
+			return Release, st
+		}
 		if asked {
 			return Restart, st
 		}
@@ -263,7 +270,7 @@ func anonymous(c *runtime.Container) map[string]string {
 func follow(t stack.Task, act Action) stack.TaskStatus {
 	st := t.Status
 	switch act {
-	case Start, Restart:
+	case Start, Restart, Release:
 		st.Restarts, st.Followed, st.NotStarted = t.Restarts, stack.DesiredRun, false
 	case Unpause:
 		st.Followed = stack.DesiredRun

@@ -23,6 +23,8 @@ func TestStep(t *testing.T) {
 		return &runtime.Container{ID: "c", State: runtime.State{Status: runtime.Running,
 			Health: &runtime.Health{Status: "unhealthy", Log: []runtime.HealthResult{{Output: "ok\n"}, {ExitCode: 1, Output: output}}}}}
 	}
+	held := in(runtime.Restarting)
+	held.Held = true
 	severed := sick("vpn does not run")
 	severed.Severed = "vpn does not run"
 	cases := []struct {
@@ -44,6 +46,10 @@ func TestStep(t *testing.T) {
 		{"what it shares is gone", run, 0, stack.TaskStatus{}, severed, false, None, stack.TaskRunning, "vpn does not run"},
 		{"vanished", run, 0, stack.TaskStatus{State: stack.TaskRunning, ContainerID: "c"}, nil, false, Create, stack.TaskPreparing, ""},
 		{"restarting", run, 0, stack.TaskStatus{}, in(runtime.Restarting), false, None, stack.TaskReady, "restarts after exit code 0"},
+		{"held", run, 0, stack.TaskStatus{}, held, false, Release, stack.TaskReady, "restarts after exit code 0"},
+		{"held, asked", run, 1, stack.TaskStatus{}, held, false, Release, stack.TaskReady, "restarts after exit code 0"},
+		{"held, to pause", pause, 0, stack.TaskStatus{}, held, false, Release, stack.TaskReady, "restarts after exit code 0"},
+		{"held, to stop", stop, 0, stack.TaskStatus{}, held, false, Stop, stack.TaskReady, "restarts after exit code 0"},
 		{"completed", run, 0, stack.TaskStatus{}, exited(0), false, None, stack.TaskCompleted, ""},
 		{"failed", run, 0, stack.TaskStatus{}, exited(3), false, None, stack.TaskFailed, "exit code 3"},
 		{"out of memory", run, 0, stack.TaskStatus{}, killed, false, None, stack.TaskFailed, "exit code 137, out of memory"},

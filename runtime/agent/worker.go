@@ -85,8 +85,11 @@ func (a *Agent) do(ctx context.Context, act Action, j job, c *runtime.Container)
 	if act == Discard {
 		return "", a.discard(ctx, j.assignment.Task)
 	}
+	if err := a.passGate(act, j, c); err != nil {
+		return c.ID, err
+	}
 	slots, patience := a.stops, ctx
-	if act == Start {
+	if act == Start || act == Release {
 		slots, patience = a.starts, j.wanted
 	}
 	release, err := acquire(patience, slots)
@@ -97,6 +100,8 @@ func (a *Agent) do(ctx context.Context, act Action, j job, c *runtime.Container)
 	switch act {
 	case Start:
 		err = ignore(a.cfg.Engine.Start(ctx, c.ID), runtime.ErrNotModified)
+	case Release:
+		err = a.cfg.Engine.Release(ctx, c.ID)
 	case Rename: // when somebody else has taken the name, it stays as it is
 		if err := a.cfg.Engine.Rename(ctx, c.ID, j.rename); err != nil {
 			a.log.Warn("a container keeps its name", "id", c.ID, "wanted", j.rename, "error", err)

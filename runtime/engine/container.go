@@ -41,6 +41,7 @@ type state struct {
 	Joined       []joined              `json:"joined,omitempty"`   // whose namespaces the last run has, or had
 	Rejoins      bool                  `json:"rejoins,omitempty"`  // it is ended to be started again with the namespaces that there are now
 	Rests        bool                  `json:"rests,omitempty"`    // no person has paused it; see Rest
+	Held         bool                  `json:"held,omitempty"`     // its restart waits for Release
 	Removing     bool                  `json:"removing,omitempty"` // the removal has begun and will be finished
 	DropVolumes  bool                  `json:"dropVolumes,omitempty"`
 }
@@ -150,7 +151,7 @@ func (c *container) snapshotLocked(e *Engine) runtime.Container {
 	out := runtime.Container{
 		ID: c.id, Name: c.rec.Name, Created: c.rec.Created, Spec: c.rec.Spec.Clone(), ImageID: c.rec.ImageID, Image: c.rec.Image,
 		State: c.st.State, Mounts: append([]runtime.MountPoint(nil), c.st.Mounts...),
-		RestartCount: c.st.RestartCount, LogPath: e.store.logPath(c.id), Driver: "overlayfs",
+		RestartCount: c.st.RestartCount, LogPath: e.store.logPath(c.id), Driver: "overlayfs", Held: c.heldLocked(),
 		HostsPath: dir + "/hosts", HostnamePath: dir + "/hostname", ResolvConfPath: dir + "/resolv.conf",
 	}
 	if n := c.st.Connected; n != nil {

@@ -110,7 +110,7 @@ func (e *Engine) attempt(ctx context.Context, c *container) error {
 	}
 	awaits := e.awaits(c)
 	c.mu.Lock()
-	if c.st.Status != runtime.Restarting || c.st.Removing || c.gone {
+	if c.st.Status != runtime.Restarting || c.st.Held || c.st.Removing || c.gone {
 		c.mu.Unlock()
 		return nil
 	}

@@ -45,6 +45,7 @@ func (e *Engine) restore(ctx context.Context) error {
 		e.log.Error("writable layers without a container", "error", err)
 	}
 	for _, c := range all {
+		e.holdAfterReboot(c, found[c.id])
 		e.settleRestored(ctx, c, found[c.id])
 	}
 	for _, c := range all {
@@ -82,14 +83,8 @@ func (e *Engine) findRuns(ctx context.Context, all []*container) map[string]*fou
 }
 
 func (e *Engine) findRun(ctx context.Context, c *container, dir string, hasBundle bool) *found {
-	lost := func(why string) *found {
-		return &found{exit: &shim.Exit{Code: 255, At: wallclock.Now(), Error: why}}
-	}
-	if c.st.Boot != e.boot {
-		return lost("the machine went down")
-	}
-	if !hasBundle {
-		return lost("its bundle is gone")
+	if c.st.Boot != e.boot || !hasBundle { // Shutdown removes the bundle, and a system container keeps its boot ID
+		return &found{exit: &shim.Exit{Code: 255, At: wallclock.Now(), Error: runtime.MachineDown}}
 	}
 	client, err := shim.Connect(ctx, dir)
 	if err == nil {
@@ -308,6 +303,8 @@ func (e *Engine) laterAtStart(c *container) {
 	switch {
 	case c.st.Removing:
 		e.resume = append(e.resume, func() { e.finishRemoval(c) })
+	case c.heldLocked():
+		e.log.Info("container waits for its dependencies after a reboot", "container", c.rec.Name)
 	case c.st.Status == runtime.Restarting:
 		if c.retry == nil {
 			e.resume = append(e.resume, func() { e.restartNow(c) })

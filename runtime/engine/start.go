@@ -190,7 +190,7 @@ func (b *bundle) launch(ctx context.Context) error {
 	st.Status, st.Pid, st.ExitCode, st.Error, st.OOMKilled, st.Unhealthy = runtime.Running, pid, 0, "", false, false
 	st.StartedAt, st.FinishedAt, st.Boot = wallclock.Now(), time.Time{}, e.boot
 	st.Connected, st.Sandbox, st.Health = b.net, b.sandbox, nil
-	st.Joined, st.Rejoins, c.severed = b.share.joined, false, nil
+	st.Joined, st.Rejoins, st.Held, c.severed = b.share.joined, false, false, nil
 	probe, checked := b.rec.probe()
 	if checked {
 		st.Health = &runtime.Health{Status: "starting"}

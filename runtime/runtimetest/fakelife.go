@@ -183,6 +183,9 @@ func (f *Fake) Kill(_ context.Context, ref, signal string) error {
 	return nil
 }
 
+// Release does nothing, because the fake never reboots and so holds no container.
+func (f *Fake) Release(context.Context, string) error { return nil }
+
 // Serve implements what the agent needs.
 func (f *Fake) Serve(_ context.Context, ref string, on bool) error {
 	f.mu.Lock()
