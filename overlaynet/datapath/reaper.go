@@ -8,11 +8,16 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/dhow-project/dhow/overlaynet/desired"
 )
 
 const (
 	reapDelay    = 20 * time.Millisecond // containers stop in bursts, and one pass serves them all
 	maxReapRetry = time.Minute
+	// Until its old flow is forgotten, a client of a new UDP port reaches the proxy. An
+	// answer that is still on its way then recreates the flow, so ports get a second pass.
+	recheckDelay = time.Second
 )
 
 // Containers is what a Reaper needs to know about the present.
@@ -31,8 +36,9 @@ type Reaper struct {
 	containers Containers
 	now, soon  chan struct{} // wake Run at once, or after reapDelay
 
-	mu    sync.Mutex
-	queue stale // guarded by mu
+	mu      sync.Mutex
+	queue   stale              // guarded by mu
+	recheck []desired.Frontend // guarded by mu: ports that wait for their second pass
 }
 
 // NewReaper returns a Reaper with an empty queue.
@@ -64,6 +70,7 @@ func (r *Reaper) add(s stale, urgent bool) {
 	}
 	r.mu.Lock()
 	r.queue.merge(s)
+	r.recheck = append(r.recheck, s.ports...)
 	r.mu.Unlock()
 	wake := r.soon
 	if urgent {
@@ -78,11 +85,22 @@ func (r *Reaper) add(s stale, urgent bool) {
 // Run reaps until ctx ends, and reports the result of each pass.
 func (r *Reaper) Run(ctx context.Context, report func(error)) error {
 	var backoff time.Duration
-	var retry <-chan time.Time
+	var retry, recheck <-chan time.Time
+	var rechecked []desired.Frontend
 	for {
+		if recheck == nil {
+			if rechecked = r.takeRecheck(); len(rechecked) > 0 {
+				recheck = time.After(recheckDelay)
+			}
+		}
 		select {
 		case <-ctx.Done():
 		case <-retry:
+		case <-recheck:
+			r.mu.Lock()
+			r.queue.merge(stale{ports: rechecked})
+			r.mu.Unlock()
+			recheck = nil
 		case <-r.now:
 		case <-r.soon:
 			select {
@@ -102,6 +120,14 @@ func (r *Reaper) Run(ctx context.Context, report func(error)) error {
 		backoff = min(max(2*backoff, time.Second), maxReapRetry)
 		retry = time.After(backoff)
 	}
+}
+
+func (r *Reaper) takeRecheck() []desired.Frontend {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	ports := r.recheck
+	r.recheck = nil
+	return ports
 }
 
 // Reap makes one pass. If it fails, the connections stay in the queue.

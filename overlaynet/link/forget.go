@@ -56,8 +56,13 @@ func (f forgotten) MatchConntrackFlow(flow *netlink.ConntrackFlow) bool {
 	if !isUDP || !flow.Reverse.SrcIP.Equal(flow.Forward.DstIP) { // translated already
 		return false
 	}
-	for _, a := range f.ports[flow.Forward.DstPort] {
-		to, _ := netip.AddrFromSlice(flow.Forward.DstIP)
+	// A flow that starts at the port is an answer of the proxy to a forgotten flow.
+	return f.toPort(flow.Forward) || flow.Reverse.DstIP.Equal(flow.Forward.SrcIP) && f.toPort(flow.Reverse)
+}
+
+func (f forgotten) toPort(t netlink.IPTuple) bool {
+	for _, a := range f.ports[t.DstPort] {
+		to, _ := netip.AddrFromSlice(t.DstIP)
 		to = to.Unmap()
 		if a == to || a.IsUnspecified() && a.Is4() == to.Is4() {
 			return true
