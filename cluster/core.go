@@ -25,6 +25,8 @@ func (c core) Index() uint64                              { return c.m.Index() }
 func (c core) Assignments(node string) []stack.Assignment { return c.m.Assignments(node) }
 func (c core) Verify(ctx context.Context) error           { return c.m.Verify(ctx) }
 
+func (c core) Replaced(node string, m stack.Machine) bool { return c.m.Replaced(node, m) }
+
 func (c core) Topics(node string) []string { return view.Topics(c.m.store.Snapshot(), node) }
 
 func (c core) Directory(topic string, keys []string) *stack.Directory {

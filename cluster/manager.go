@@ -31,6 +31,7 @@ type Manager struct {
 	authority authority
 	networks  allocate.Allocator
 	formats   formats
+	clones    clones
 	images    revisionImages
 
 	write     *writer

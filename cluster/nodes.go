@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dhow-project/dhow/cluster/identity"
 	"github.com/dhow-project/dhow/cluster/state"
@@ -49,6 +50,7 @@ func (m *Manager) Node(_ context.Context, ref string) (NodeStatus, error) {
 func (m *Manager) nodeStatus(snap *state.Snapshot, n *stack.Node, voters map[string]bool, issuers map[string]Certificate) NodeStatus {
 	s := NodeStatus{Node: *n, Version: n.Edits, Updated: max(n.Created, n.Since), Leader: m.raft.Leader() == n.ID,
 		Reachable: voters[n.ID] && !n.Down, Certificate: issuers[n.Issuer]}
+	s.Problems = slices.Concat(s.Problems, m.clones.problems(n.ID, time.Now()))
 	if n.Role == stack.RoleManager && s.Message == "" {
 		s.Message = tooOld(snap, n, m.formats.get(n.ID))
 	}
@@ -227,6 +229,9 @@ func (m *Manager) Hello(ctx context.Context, facts stack.Node) error {
 		return fmt.Errorf("node %s is not of this cluster: %w", facts.ID, runtime.ErrForbidden)
 	}
 	n := withFacts(*old, facts)
+	if err := recordMachine(snap, &n, facts.Machine); err != nil {
+		return err
+	}
 	n.Joining = ""
 	n.Addr, n.Gossip = cmp.Or(n.Addr, old.Addr), cmp.Or(n.Gossip, old.Gossip)
 	if n.Down {

@@ -38,6 +38,12 @@ func (c *Client) LeaveSwarm(ctx context.Context, force bool) error {
 	return c.post(ctx, docker+"/swarm/leave", q, nil, nil)
 }
 
+// TakeOverNode lets a daemon that was refused as a copy of a node replace the
+// original. It fails while the original is running.
+func (c *Client) TakeOverNode(ctx context.Context) error {
+	return c.post(ctx, "/dhow/v1/swarm/takeover", nil, nil, nil)
+}
+
 // Swarm describes the cluster, with its join tokens.
 func (c *Client) Swarm(ctx context.Context) (swarm.Swarm, error) {
 	var out swarm.Swarm

@@ -47,6 +47,7 @@ func (s *server) clusterRoutes() {
 	s.onSwarm("GET /dhow/v1/swarm/snapshot", read, s.saveSnapshot)
 	s.onSwarm("PUT /dhow/v1/swarm/snapshot", once, s.restoreSnapshot)
 	s.onCluster("POST /dhow/v1/swarm/snapshot/inspect", s.inspectSnapshot)
+	s.onCluster("POST /dhow/v1/swarm/takeover", s.takeOverNode)
 }
 
 // onCluster registers a handler that acts on this node.

@@ -34,6 +34,8 @@ type Config struct {
 
 	// Shutdown stops all containers because the machine goes down; nil: it cannot.
 	Shutdown func(ctx context.Context) error
+	// TakeOver lets a copy of a node replace the original; nil: it cannot.
+	TakeOver func(ctx context.Context) error
 }
 
 // Engine runs the containers of this node. ref is an ID, a unique prefix of

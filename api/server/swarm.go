@@ -100,6 +100,13 @@ func (s *server) leaveSwarm(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
+func (s *server) takeOverNode(w http.ResponseWriter, r *http.Request) error {
+	if s.TakeOver == nil {
+		return errNoCluster
+	}
+	return noContent(w, s.TakeOver(r.Context()))
+}
+
 func (s *server) getSwarm(w http.ResponseWriter, r *http.Request, m Manager) error {
 	sw, err := m.Swarm(r.Context())
 	if err != nil {

@@ -50,6 +50,9 @@ func (h *hello) check() error {
 	if len(h.Buckets) != 0 && len(h.Buckets) != maxBuckets {
 		return fmt.Errorf("%d buckets instead of %d", len(h.Buckets), maxBuckets)
 	}
+	if len(h.Boot) > maxText {
+		return fmt.Errorf("a boot ID of %d bytes", len(h.Boot))
+	}
 	if len(h.Lost) > maxText {
 		return fmt.Errorf("a leader's ID of %d bytes", len(h.Lost))
 	}

@@ -25,6 +25,8 @@ type ClientConfig struct {
 	Wake     func() <-chan struct{} // closed when Local or Managers may answer differently
 	Describe func() Description     // called for each session and after Refresh
 	Cache    string                 // file that keeps the node's tables; "": none
+	Boot     string                 // identifies the running system across restarts of the daemon
+	Refused  func(reason string)    // called when the leader refuses this machine as a clone
 	Log      *slog.Logger
 }
 

@@ -29,6 +29,7 @@ type clientSession struct {
 	parts    []*update   // of an incomplete batch
 	synced   bool        // the first batch is applied
 	granted  lease       // the longest that this session was granted
+	withheld bool        // granted keeps the session alive, but is no lease of the node
 	redirect string      // the successor that the leader named
 }
 
@@ -156,7 +157,7 @@ func (s *clientSession) handleAck(a *ack) {
 	sent := s.unacked[i].at
 	s.terms, s.unacked = a.Terms, s.unacked[i+1:]
 	if until := sent.Add(a.Terms.Lease); until.After(s.granted.until) {
-		s.granted = lease{sent, until}
+		s.granted, s.withheld = lease{sent, until}, a.Withheld
 	}
 	s.extendLease()
 }
@@ -164,7 +165,7 @@ func (s *clientSession) handleAck(a *ack) {
 // extendLease puts the granted lease into effect. It does nothing before the
 // first batch, because the node's old tasks may run elsewhere by now.
 func (s *clientSession) extendLease() {
-	if l := s.granted; s.synced && l.until.After(s.client.lease.Load().until) {
+	if l := s.granted; s.synced && !s.withheld && l.until.After(s.client.lease.Load().until) {
 		s.client.lease.Store(&l)
 	}
 }

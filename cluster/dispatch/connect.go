@@ -104,7 +104,7 @@ func (c *Client) dial(ctx context.Context, node, lost string, results chan<- att
 
 // handshake sends the hello and receives the answer, which may take an election.
 func (c *Client) handshake(node string, st clientStream, lost string) attempt {
-	h := &hello{Protocol: protocol, Description: c.cfg.Describe().bounded(), Lost: lost}
+	h := &hello{Protocol: protocol, Description: c.cfg.Describe().bounded(), Boot: c.cfg.Boot, Lost: lost}
 	c.replica.fillHello(h)
 	if err := st.send(&fromClient{Hello: h}); err != nil {
 		return attempt{err: err}
@@ -114,6 +114,9 @@ func (c *Client) handshake(node string, st clientStream, lost string) attempt {
 	case err != nil:
 		return attempt{err: err}
 	case m.Bye != nil:
+		if m.Bye.Clone && c.cfg.Refused != nil {
+			c.cfg.Refused(m.Bye.Reason)
+		}
 		return attempt{redirect: m.Bye.Leader, err: errors.New(m.Bye.Reason)}
 	}
 	return attempt{connection: connection{node, st, m.Welcome.Terms}}

@@ -29,6 +29,8 @@ type Core interface {
 	Directory(topic string, keys []string) *stack.Directory
 	// Verify returns nil if this manager was the leader at some moment after the call.
 	Verify(ctx context.Context) error
+	// Replaced reports whether a node belongs to another machine than the given one.
+	Replaced(node string, m stack.Machine) bool
 	// Hello stores a node's description, at the start of a session and after a change.
 	Hello(ctx context.Context, node string, d Description) error
 	// Report stores task statuses. It ignores those of other nodes' tasks.

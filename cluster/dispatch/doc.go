@@ -29,7 +29,8 @@
 // The node counts its lease from the moment it sent the last acknowledged
 // heartbeat. The leader counts from the moment that heartbeat arrived, and
 // acknowledges it only after verifying its leadership. The lease therefore
-// always ends on the node first, and no two machines compare their clocks.
+// always ends on the node first, and no two machines compare their clocks. If two
+// machines connect as one node, only one of them holds the lease (holder.go).
 //
 // Only the packages that wire the cluster may import dispatch.
 package dispatch

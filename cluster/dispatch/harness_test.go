@@ -172,6 +172,8 @@ func (c *fakeCore) Report(ctx context.Context, node string, reports []stack.Task
 	return nil
 }
 
+func (c *fakeCore) Replaced(_ string, m stack.Machine) bool { return m.ID == "replaced" }
+
 // do makes one change.
 func (c *fakeCore) do(t Touched, f func()) uint64 {
 	c.mu.Lock()

@@ -177,7 +177,7 @@ func TestANodeThatStoodStillTrustsNothingOld(t *testing.T) {
 	woke := time.Now()
 	r := idleSession(c)
 	r.started, r.synced, r.unacked = woke.Add(-60*time.Second), true, []timedBeat{{1, woke.Add(-31 * time.Second)}}
-	if err := r.handle(&fromServer{Ack: &ack{1, terms}}); err != nil {
+	if err := r.handle(&fromServer{Ack: &ack{Seq: 1, Terms: terms}}); err != nil {
 		t.Fatal(err)
 	}
 	if ok, _ := holdsLease(c); ok {
@@ -229,10 +229,10 @@ func TestThereIsNoLeaseBeforeTheFirstBatch(t *testing.T) {
 	c := NewClient(ClientConfig{Node: "n1"})
 	s := idleSession(c)
 	s.unacked = []timedBeat{{1, time.Now()}, {2, time.Now()}}
-	s.handleAck(&ack{1, s.terms})
+	s.handleAck(&ack{Seq: 1, Terms: s.terms})
 	before, _ := holdsLease(c)
 	must(t, s.handleUpdate(&update{}))
-	s.handleAck(&ack{2, s.terms})
+	s.handleAck(&ack{Seq: 2, Terms: s.terms})
 	if after, _ := holdsLease(c); before || !after {
 		t.Errorf("lease before the batch: %v, after it: %v", before, after)
 	}

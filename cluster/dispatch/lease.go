@@ -48,6 +48,10 @@ func (t *leaderTerm) leaseTermsLocked() Terms {
 func (t *leaderTerm) heartbeat(s *session, seq uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if s.rivals != nil {
+		t.nodes[s.node].holder.expose(s.boot, s.rivals)
+		s.rivals = nil
+	}
 	t.unacked[s] = timedBeat{seq, time.Now()}
 	t.heard.signal()
 }
@@ -82,7 +86,8 @@ func (t *leaderTerm) grant(beats map[*session]timedBeat, terms Terms) {
 		}
 		if n := t.nodes[s.node]; n.session == s {
 			n.renew(beat.at, terms)
-			s.queue(func(o *outbox) { o.ack = &ack{beat.seq, terms} })
+			held := n.acquire(s)
+			s.queue(func(o *outbox) { o.ack = &ack{Seq: beat.seq, Terms: terms, Withheld: !held} })
 		}
 	}
 }

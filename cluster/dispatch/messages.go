@@ -26,6 +26,7 @@ type fromClient struct {
 type hello struct {
 	Protocol    int               `json:"protocol"`
 	Description Description       `json:"description"`
+	Boot        string            `json:"boot,omitempty"`    // see leaseHolder
 	Lost        string            `json:"lost,omitempty"`    // the leader that the node lost contact with
 	Tasks       map[string]uint64 `json:"tasks,omitempty"`   // checksums by task ID
 	Specs       []string          `json:"specs,omitempty"`   // references
@@ -84,8 +85,9 @@ type welcome struct {
 
 // ack grants a lease from the moment the heartbeat was sent.
 type ack struct {
-	Seq   uint64 `json:"seq"`
-	Terms Terms  `json:"terms"`
+	Seq      uint64 `json:"seq"`
+	Terms    Terms  `json:"terms"`
+	Withheld bool   `json:"withheld,omitempty"` // no lease yet, because another boot of the node holds it
 }
 
 // reported answers a report.
@@ -98,6 +100,7 @@ type reported struct {
 type bye struct {
 	Leader string `json:"leader,omitempty"` // where to connect instead; "": unknown
 	Reason string `json:"reason,omitempty"`
+	Clone  bool   `json:"clone,omitempty"` // this machine must stop acting as the node
 }
 
 // update carries a batch, or a part of a large one.

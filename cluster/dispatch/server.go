@@ -144,6 +144,9 @@ func (s *Server) handle(ctx context.Context, node string, st serverStream, limit
 	if t == nil {
 		return st.send(&fromServer{Bye: redirect})
 	}
+	if refusal := t.refuseClone(ctx, node, h); refusal != nil {
+		return st.send(&fromServer{Bye: refusal})
+	}
 	return newSession(t, node, st, limits).run(ctx, h)
 }
 

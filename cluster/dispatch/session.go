@@ -18,6 +18,9 @@ type session struct {
 	stream serverStream
 	limits rateLimits
 	cancel context.CancelCauseFunc
+	boot   string
+	rivals []string      // guarded by term.mu; see leaseHolder.connect
+	holds  chan struct{} // closed under term.mu when boot first holds the lease
 
 	updates     chan *update                // unbuffered: to be sent
 	reports     chan *report                // capacity 1: to be stored
@@ -46,7 +49,7 @@ const (
 
 func newSession(t *leaderTerm, node string, st serverStream, limits rateLimits) *session {
 	return &session{
-		term: t, node: node, stream: st, limits: limits,
+		term: t, node: node, stream: st, limits: limits, holds: make(chan struct{}),
 		updates: make(chan *update), reports: make(chan *report, 1), described: newWakeup(), queued: newWakeup(),
 	}
 }
@@ -55,6 +58,7 @@ func newSession(t *leaderTerm, node string, st serverStream, limits rateLimits) 
 func (s *session) run(ctx context.Context, h *hello) error {
 	ctx, s.cancel = context.WithCancelCause(ctx)
 	defer s.cancel(nil)
+	s.boot = h.Boot
 	if !s.term.register(s, h.Description) {
 		return s.stream.send(&fromServer{Bye: &bye{Reason: reasonNotLeader}})
 	}
@@ -67,8 +71,10 @@ func (s *session) run(ctx context.Context, h *hello) error {
 	go func() { s.cancel(s.sendLoop(ctx)) }()
 	var loops sync.WaitGroup
 	loops.Go(func() { s.cancel(s.updateLoop(ctx, s.term.publisher.subscribe(s.node, h))) })
-	loops.Go(func() { s.storeReports(ctx) })
-	s.storeDescriptions(ctx)
+	if _, err := receive(ctx, s.holds); err == nil { // a clone must not overwrite what the original reported
+		loops.Go(func() { s.storeReports(ctx) })
+		s.storeDescriptions(ctx)
+	}
 	loops.Wait()
 	err := context.Cause(ctx)
 	s.term.server.log.Debug("session ends", "node", s.node, "error", err)

@@ -28,6 +28,7 @@ type registration struct {
 	description      Description
 	heard, leaseEnds time.Time
 	expired          bool // the end of the lease has been announced
+	holder           leaseHolder
 }
 
 func newLeaderTerm(s *Server, core Core) (*leaderTerm, error) {
@@ -93,6 +94,8 @@ func (t *leaderTerm) register(s *session, d Description) bool {
 	n.disconnect(&bye{Reason: "the node has opened another session"})
 	n.session, n.description = s, d
 	n.renew(time.Now(), t.leaseTermsLocked()) // time for the first heartbeat
+	s.rivals = n.holder.connect(s.boot, time.Now(), n.leaseEnds)
+	n.acquire(s)
 	t.running.Add(1)
 	t.server.changed.notify()
 	return true

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -15,6 +16,9 @@ import (
 func (ms *membership) authorize(p identity.Peer, proto string) error {
 	if p.Cluster != ms.cluster {
 		return fmt.Errorf("node %s is of cluster %s, this one is %s", p.Node, p.Cluster, ms.cluster)
+	}
+	if !ms.standing().mayConnect() {
+		return errors.New(ms.identityProblem())
 	}
 	role, known := ms.roleOf(p)
 	switch {

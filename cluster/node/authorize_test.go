@@ -11,7 +11,7 @@ import (
 // A new manager accepts its first state only from the managers named at admission,
 // not from any holder of a manager certificate.
 func TestAnEmptyManagerTakesItsStateFromKnownOnes(t *testing.T) {
-	ms := &membership{cluster: "c", node: "new", member: &memberRecord{Role: stack.RoleManager, Managers: []managerAddr{{ID: "m1"}, {ID: "m2"}}}}
+	ms := &membership{n: &Node{machine: bootOn(t, t.TempDir(), "u")}, cluster: "c", node: "new", member: &memberRecord{Role: stack.RoleManager, Managers: []managerAddr{{ID: "m1"}, {ID: "m2"}}}}
 	for _, c := range []struct {
 		peer  identity.Peer
 		proto string

@@ -15,4 +15,7 @@
 // A membership holds everything that runs while the machine belongs to one
 // cluster under one node ID. Join and Leave close it and open a new one.
 // Promotion and demotion start and stop the Manager within a membership.
+//
+// A disk that starts on other hardware was moved or cloned. The machine stays out of
+// the cluster until it knows which (machine.go, claim.go, ADR 29).
 package node

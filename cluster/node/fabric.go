@@ -10,12 +10,20 @@ import (
 // Directory returns the directory of the named network, or that of the published
 // ports for "". It returns nil if there is none. Equal pointers mean equal content.
 func (n *Node) Directory(network string) *stack.Directory {
-	return n.current().client.Directory(network)
+	ms := n.current()
+	if ms.standing() != confirmed {
+		return nil
+	}
+	return ms.client.Directory(network)
 }
 
 // View returns the cluster view that the leader last sent, and false on a solo node.
+// A machine that may be a clone gets no view, which keeps it out of the overlay.
 func (n *Node) View() (dispatch.View, bool) {
 	ms := n.current()
+	if s := ms.standing(); s != confirmed {
+		return dispatch.View{}, s != refused
+	}
 	return ms.client.View(), ms.record() != nil
 }
 

@@ -20,6 +20,9 @@ import (
 func (n *Node) Init(ctx context.Context, opt cluster.InitOptions) (string, error) {
 	n.transitionMu.Lock()
 	defer n.transitionMu.Unlock()
+	if ms := n.current(); ms.standing() == refused {
+		return "", fmt.Errorf("%s: %w", ms.identityProblem(), cluster.ErrInSwarm)
+	}
 	if opt.ForceNew {
 		return n.forceNew(ctx)
 	}
@@ -70,6 +73,12 @@ func (n *Node) Join(ctx context.Context, opt cluster.JoinOptions) error {
 	n.transitionMu.Lock()
 	defer n.transitionMu.Unlock()
 	ms := n.current()
+	if ms.standing() == refused {
+		if err := n.shedIdentity(ctx, ms, opt); err != nil {
+			return err
+		}
+		ms = n.current()
+	}
 	if ms.record() != nil && !opt.Rejoin {
 		return errAlreadyMember
 	}

@@ -48,6 +48,9 @@ func (ms *membership) mayLeave(ctx context.Context, m *memberRecord, force bool)
 	if m.Role != stack.RoleManager || m.Removed || force {
 		return nil
 	}
+	if ms.standing() != confirmed { // the advice below would demote the original
+		return fmt.Errorf("this machine has a copy of a manager's data, which leaving deletes; use --force if the cluster runs on other machines: %w", runtime.ErrConflict)
+	}
 	if mgr := ms.currentManager(); mgr != nil { // the other managers may have left a moment ago
 		limited, cancel := context.WithTimeout(ctx, verifyTimeout)
 		defer cancel()
@@ -70,6 +73,10 @@ func (ms *membership) depart(ctx context.Context, force bool) error {
 	}
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	if ms.standing() != confirmed {
+		ms.withdrawClaim(limited)
+		return nil
+	}
 	if _, certified := ms.n.id.Self(); !certified || ms.record().Removed || len(ms.managers()) == 0 {
 		return nil
 	}
@@ -83,7 +90,7 @@ func (ms *membership) depart(ctx context.Context, force bool) error {
 			}
 		}
 	}
-	err := ms.callLeader(limited, departPath, struct{}{}, &struct{}{})
+	err := ms.callLeader(limited, departPath, ms.n.machine.current().Machine, &struct{}{})
 	if errors.Is(err, runtime.ErrForbidden) {
 		return nil // already removed
 	}

@@ -26,6 +26,7 @@ type membership struct {
 	log       *slog.Logger
 	node      string // ID
 	cluster   string // ID
+	clone     bool   // this machine was refused when the membership opened
 	port      *port.Port
 	inventory inventory    // covers all nodes while this one leads
 	fetches   imageFetches // image copies that the leader has requested
@@ -65,10 +66,14 @@ func (n *Node) openMembership(ctx context.Context, m *memberRecord) (_ *membersh
 	} else {
 		ms.node, ms.cluster = m.Node, m.Cluster
 	}
+	if err := n.machine.load(ms.node, m != nil); err != nil {
+		return nil, err
+	}
+	ms.clone = ms.standing() == refused
 	ms.port = port.New(port.Config{Node: ms.node, Identity: n.id, Resolver: ms, Authorize: ms.authorize, Log: n.log.With("part", "port")})
 	ms.port.HandleHTTP(ms.handler())
-	leaving := m != nil && m.Leaving // only the cleanup remains
-	if (m == nil || m.Role == stack.RoleManager) && !leaving {
+	inert := m != nil && m.Leaving || ms.clone // only the cleanup remains
+	if (m == nil || m.Role == stack.RoleManager) && !inert {
 		if err := ms.openManager(ctx); err != nil {
 			return nil, err
 		}
@@ -79,11 +84,12 @@ func (n *Node) openMembership(ctx context.Context, m *memberRecord) (_ *membersh
 	client := dispatch.NewClient(dispatch.ClientConfig{
 		Node: ms.node, Cluster: ms.cluster, Dial: ms.dialSession, Managers: ms.managers, Local: ms.localLeader, Wake: ms.leaderChanged, Describe: ms.describe,
 		Cache: filepath.Join(n.dir, "assignments.json"), Log: n.log.With("part", "session"),
+		Boot: n.cfg.Boot, Refused: n.machine.refuse,
 	})
 	ms.mu.Lock()
 	ms.client = client
 	ms.mu.Unlock()
-	if m != nil && !leaving {
+	if m != nil && !inert {
 		if err := ms.listen(); err != nil { // not fatal: the address may come back
 			ms.log.Error("not reachable for other nodes", "error", err)
 		}
@@ -183,6 +189,9 @@ func (ms *membership) notify() {
 
 // run runs the membership's loops until ctx ends.
 func (ms *membership) run(ctx context.Context) error {
+	if ms.clone {
+		return ms.runRefused(ctx)
+	}
 	g, ctx := errgroup.WithContext(ctx)
 	ms.mu.Lock()
 	ms.group, ms.ctx = g, ctx
@@ -195,8 +204,8 @@ func (ms *membership) run(ctx context.Context) error {
 		ms.startMemberLoops()
 	}
 	g.Go(func() error { return ms.relayChanges(ctx) })
-	g.Go(func() error { return ms.client.Run(ctx) })
-	g.Go(func() error { return ms.syncAttachments(ctx) })
+	g.Go(ms.once(ctx, standing.isConfirmed, ms.client.Run))
+	g.Go(ms.once(ctx, standing.isConfirmed, ms.syncAttachments))
 	g.Go(func() error { return ms.reportFacts(ctx) })
 	g.Go(func() error {
 		select {
@@ -235,7 +244,8 @@ func (ms *membership) startManager(m *cluster.Manager) {
 func (ms *membership) startMemberLoops() {
 	ms.group.Go(func() error { return ms.maintainListener(ms.ctx) })
 	ms.group.Go(func() error { return ms.detectRemoval(ms.ctx) })
-	ms.group.Go(func() error { return ms.runGossip(ms.ctx) })
+	ms.group.Go(ms.once(ms.ctx, standing.mayConnect, ms.runGossip))
+	ms.group.Go(func() error { return ms.guardIdentity(ms.ctx) })
 	ms.group.Go(func() error { return ms.renewCertificates(ms.ctx) })
 	ms.group.Go(func() error { return ms.followView(ms.ctx) })
 }
@@ -287,6 +297,7 @@ func (ms *membership) describe() dispatch.Description {
 	d := dispatch.Description{Node: ms.n.cfg.Facts}
 	d.Node.ID, d.Node.Issuer = ms.node, ms.n.id.Issuer()
 	if m := ms.record(); m != nil {
+		d.Node.Machine = ms.n.machine.current().Machine
 		d.Node.Addr = ms.advertised(m)
 		d.Node.Gossip = m.gossipAdvertiseAddr(d.Node.Addr)
 		if g := ms.currentGossip(); g != nil {

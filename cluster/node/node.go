@@ -29,6 +29,11 @@ type Config struct {
 	GossipPort int            // 0: DefaultGossipPort
 	Log        *slog.Logger
 
+	// Hardware and Boot tell this machine from its clones. Boot changes with a reboot,
+	// but not with a restart of the daemon.
+	Hardware Hardware
+	Boot     string
+
 	// Agent runs this machine's tasks until ctx ends.
 	Agent func(ctx context.Context, node, cluster string, source agent.Source) error
 	// Statuses reads the statuses of a stack's tasks from this machine's containers.
@@ -72,6 +77,8 @@ type Node struct {
 	id   *identity.Store
 	ring *seal.Ring
 
+	machine *machine
+
 	transitionMu sync.Mutex      // serialises Init, Join and Leave
 	transitions  chan transition // read by Run
 	linksChanged chan struct{}   // capacity 1: links, addresses or routes have changed
@@ -102,6 +109,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err := os.MkdirAll(n.dir, 0o700); err != nil {
 		return nil, err
 	}
+	n.machine = newMachine(filepath.Join(n.dir, "machine.json"), cfg.Hardware, n.log)
 	var err error
 	if n.id, err = identity.OpenStore(n.dir); err != nil {
 		return nil, fmt.Errorf("identity of this node: %w", err)

@@ -48,11 +48,6 @@ func (f *removalFilter) Changed() <-chan struct{} {
 	return out
 }
 
-// membershipStatus tells a node whether it still belongs to the cluster.
-type membershipStatus struct {
-	Member bool `json:"member"`
-}
-
 // detectRemoval asks the leader, while there is no session, whether this node is
 // still a member. A node that was removed while offline cannot find out otherwise.
 func (ms *membership) detectRemoval(ctx context.Context) error {
@@ -67,7 +62,7 @@ func (ms *membership) detectRemoval(ctx context.Context) error {
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, requestTimeout)
-		var st membershipStatus
+		var st standingResponse
 		err := ms.callLeaderOnce(limited, port.MembershipPath, struct{}{}, &st)
 		cancel()
 		if err != nil {

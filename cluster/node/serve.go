@@ -12,6 +12,7 @@ import (
 	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/cluster/port"
 	"github.com/dhow-project/dhow/runtime"
+	"github.com/dhow-project/dhow/stack"
 )
 
 // The leader's routes for certificate renewal and for leaving.
@@ -54,21 +55,15 @@ func (ms *membership) handler() http.Handler {
 		})
 	})
 	mux.HandleFunc("POST "+departPath, func(w http.ResponseWriter, r *http.Request) {
-		serveAsLeader(ms, w, r, func(ctx context.Context, m *cluster.Manager, _ struct{}) (struct{}, error) {
+		serveAsLeader(ms, w, r, func(ctx context.Context, m *cluster.Manager, from stack.Machine) (struct{}, error) {
 			p, _ := port.PeerOf(r)
+			if m.Replaced(p.Node, from) {
+				return struct{}{}, nil // the node stays, on its new machine
+			}
 			return struct{}{}, m.Depart(ctx, p.Node)
 		})
 	})
-	mux.HandleFunc("POST "+port.MembershipPath, func(w http.ResponseWriter, r *http.Request) {
-		serveAsLeader(ms, w, r, func(ctx context.Context, m *cluster.Manager, _ struct{}) (membershipStatus, error) {
-			if err := m.Verify(ctx); err != nil {
-				return membershipStatus{}, err
-			}
-			p, _ := port.PeerOf(r)
-			_, ok := m.RoleOf(p.Node)
-			return membershipStatus{Member: ok}, nil
-		})
-	})
+	mux.HandleFunc("POST "+port.MembershipPath, ms.handleStanding)
 	mux.HandleFunc("POST "+holdersPath, func(w http.ResponseWriter, r *http.Request) {
 		serveAsLeader(ms, w, r, func(_ context.Context, _ *cluster.Manager, req holders) (holders, error) {
 			return holders{Nodes: ms.inventory.holders(req.Key)}, nil

@@ -22,7 +22,7 @@ const clusterPort = "2377"
 func swarmCmd(a *app) *cobra.Command {
 	return group("swarm", "The cluster: open, join, leave, settings, snapshots",
 		"  dhow swarm init --advertise-addr 10.0.0.1\n  dhow swarm join-token worker\n  dhow swarm snapshot save state.snap",
-		swarmInitCmd(a), swarmJoinCmd(a), swarmLeaveCmd(a), swarmTokenCmd(a), swarmUpdateCmd(a), swarmCACmd(a), swarmInspectCmd(a), snapshotCmd(a))
+		swarmInitCmd(a), swarmJoinCmd(a), swarmLeaveCmd(a), swarmTakeoverCmd(a), swarmTokenCmd(a), swarmUpdateCmd(a), swarmCACmd(a), swarmInspectCmd(a), snapshotCmd(a))
 }
 
 // placeFlags say where a node is found by the others.

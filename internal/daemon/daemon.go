@@ -134,7 +134,7 @@ func (n *node) api(started time.Time) server.Config {
 		host = "localhost"
 	}
 	return server.Config{
-		Engine: n.guardedEngine(true), Images: n.images, Volumes: n.volumes, Node: apiNode{n.cluster}, Cluster: n.cluster,
+		Engine: n.guardedEngine(true), Images: n.images, Volumes: n.volumes, Node: apiNode{n.cluster}, Cluster: n.cluster, TakeOver: n.cluster.TakeOver,
 		Backups: n.backups, Builder: n.builder, Bus: n.bus, Log: n.cfg.Log.With("part", "api"), Layers: n.layers, Shutdown: n.shutdown, Host: newHostCheck(),
 		Facts: server.Facts{
 			NodeID: n.cluster.Self(), Hostname: host, Version: n.cfg.Version, DataDir: n.cfg.DataDir, RunDir: n.cfg.RunDir,
