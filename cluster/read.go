@@ -12,6 +12,9 @@ import (
 // Stacks returns the status of every stack, sorted by name.
 func (m *Manager) Stacks() []stack.Status { return view.Stacks(m.store.Snapshot()) }
 
+// HasStacks reports whether there is any stack.
+func (m *Manager) HasStacks() bool { return len(m.store.Snapshot().Stacks()) > 0 }
+
 // Stack returns the status of one stack, or runtime.ErrNotFound.
 func (m *Manager) Stack(name string) (stack.Status, error) {
 	return view.Stack(m.store.Snapshot(), name)

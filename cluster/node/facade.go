@@ -19,6 +19,14 @@ import (
 // Self is the ID of this node.
 func (n *Node) Self() string { return n.current().node }
 
+// MemberOf returns the IDs of the cluster and of this node, or nothing on a solo machine.
+func (n *Node) MemberOf() (clusterID, nodeID string) {
+	if m := n.current().record(); m != nil {
+		return m.Cluster, m.Node
+	}
+	return "", ""
+}
+
 // Local returns this node's own view of its membership.
 func (n *Node) Local() cluster.LocalStatus {
 	ms := n.current()

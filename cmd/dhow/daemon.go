@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/dhow-project/dhow/internal/daemon"
+	"github.com/dhow-project/dhow/internal/marker"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -32,7 +33,11 @@ func daemonCmd(a *app) *cobra.Command {
 
 Containers belong to small processes of their own: they outlive the daemon, and the next one takes
 them over.
-Several daemons share one machine when each has its own directories and network namespace.`,
+Several daemons share one machine when each has its own directories and network namespace.
+
+The daemon refuses to start if the data directory of a cluster member is missing, or if the disk
+with a single machine's stacks is not mounted. It remembers them in /etc/dhow/markers, or in the
+absolute path that DHOW_MARKER_DIR names.`,
 		Example: `  dhow daemon
   dhow daemon --detach
   dhow daemon --data-dir /srv/dhow --run-dir /run/dhow2
@@ -41,6 +46,7 @@ Several daemons share one machine when each has its own directories and network 
 			if err := f.absolute(); err != nil {
 				return err
 			}
+			f.cfg.Markers = marker.DirFrom(a.getenv)
 			if f.detach {
 				_, err := a.detachDaemon(cmd.Context(), f.cfg, f.again(cmd.Flags()))
 				return err

@@ -19,6 +19,7 @@ import (
 
 	"github.com/dhow-project/dhow/api/client"
 	"github.com/dhow-project/dhow/internal/daemon"
+	"github.com/dhow-project/dhow/internal/marker"
 )
 
 // startedDaemon is daemonClient, and starts a daemon when none answers on this
@@ -30,7 +31,7 @@ func (a *app) startedDaemon(ctx context.Context) (*client.Client, error) {
 		return c, err
 	}
 	say(a.err, "no daemon answers: starting one (`dhow daemon`; for servers there is a systemd unit)\n")
-	cfg := daemon.Config{DataDir: daemon.DefaultDataDir, RunDir: daemon.DefaultRunDir}
+	cfg := daemon.Config{DataDir: daemon.DefaultDataDir, RunDir: daemon.DefaultRunDir, Markers: marker.DirFrom(a.getenv)}
 	return a.detachDaemon(ctx, cfg, []string{"daemon"})
 }
 
@@ -103,6 +104,9 @@ const readyTimeout = time.Minute
 // detachDaemon starts `dhow ARGS`, whose directories cfg names, in the
 // background, with its log in a file, and waits until it answers.
 func (a *app) detachDaemon(ctx context.Context, cfg daemon.Config, args []string) (*client.Client, error) {
+	if err := cfg.Markers.Check(cfg.DataDir); err != nil { // before the log is created in an empty mount point
+		return nil, err
+	}
 	if err := os.MkdirAll(cfg.DataDir, 0o700); err != nil {
 		return nil, err
 	}

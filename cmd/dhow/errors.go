@@ -9,6 +9,7 @@ import (
 
 	"github.com/dhow-project/dhow/api/client"
 	"github.com/dhow-project/dhow/internal/logins"
+	"github.com/dhow-project/dhow/internal/marker"
 	"github.com/dhow-project/dhow/internal/treewatch"
 	"github.com/dhow-project/dhow/runtime"
 )
@@ -67,6 +68,7 @@ func (a *app) exitCode(ctx context.Context, err error) int {
 	case ctx.Err() != nil && errors.Is(err, context.Canceled):
 		return 130
 	}
+	err = a.explainUnreachable(err)
 	say(a.err, "dhow: %s\n", message(err))
 	if fault := loginFault(err); fault != nil {
 		say(a.err, "  your logins could not be read: %s\n", message(fault))
@@ -82,6 +84,19 @@ func (a *app) exitCode(ctx context.Context, err error) int {
 		return 2
 	}
 	return 1
+}
+
+// explainUnreachable adds the reason if no daemon answers because its data is missing.
+func (a *app) explainUnreachable(err error) error {
+	var down *client.Unreachable
+	if !errors.As(err, &down) {
+		return err
+	}
+	missing := marker.DirFrom(a.getenv).CheckSocket(down.Path)
+	if missing == nil {
+		return err
+	}
+	return hinted{error: fmt.Errorf("%w\n  %w", err, missing)} // the usual hint would fail
 }
 
 var anonymous = regexp.MustCompile(`registry (\S+) denies access without credentials`)

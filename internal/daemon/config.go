@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/dhow-project/dhow/internal/marker"
 	"github.com/dhow-project/dhow/overlaynet/ipam"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -24,6 +25,8 @@ type Config struct {
 	DataDir string // survives a reboot: state, containers, images, volumes
 	RunDir  string // sockets, bundles, namespaces: may be lost at a reboot
 	Socket  string // "": RunDir/dhow.sock
+
+	Markers marker.Dir // remembers that DataDir was in use; required
 
 	Shim           string            // path of dhow-shim; "": beside this program, then PATH
 	Runtimes       map[string]string // OCI runtimes by name: path

@@ -29,6 +29,9 @@ func Run(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
+	if err := cfg.Markers.Check(cfg.DataDir); err != nil {
+		return err
+	}
 	for _, dir := range []struct {
 		path string
 		mode os.FileMode
@@ -82,6 +85,7 @@ func (n *node) run(ctx context.Context, l net.Listener, started time.Time) error
 	g.Go(func() error { return named("network", n.network.Run(ctx)) })
 	g.Go(func() error { return named("network events", n.publishNetworkEvents(ctx)) })
 	g.Go(func() error { return named("held containers", n.releaseUnclaimed(ctx)) })
+	g.Go(func() error { return named("marker", n.maintainMarker(ctx)) })
 	ectx, letGo := context.WithCancel(context.WithoutCancel(ctx)) // of the engine, which backups need to their end
 	g.Go(func() error {
 		defer letGo()

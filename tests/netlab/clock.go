@@ -30,11 +30,3 @@ func (h *Host) installClock() {
 		h.t.Fatal(err)
 	}
 }
-
-// environ returns the environment of a program on the host.
-func (h *Host) environ() []string {
-	if h.LogFile == "" { // a client has no clock of its own
-		return os.Environ()
-	}
-	return append(os.Environ(), wallclock.Variable+"="+h.clockFile())
-}
