@@ -27,6 +27,7 @@ type task struct {
 	stack.Task
 	host        string // of its node
 	down        bool   // its node is down
+	retried     bool   // the managers replace it if it fails
 	unconfirmed bool   // its node did not confirm that it runs
 }
 
@@ -123,7 +124,7 @@ func evaluate(dep stack.Dependency, t task) finding {
 	switch st := t.Status; {
 	case st.State == stack.TaskCompleted:
 		return finding{progress: met}
-	case t.Node == "", st.State == stack.TaskFailed && (st.NotStarted || t.Retry != 0):
+	case t.Node == "", st.State == stack.TaskFailed && (st.NotStarted || t.retried):
 		return finding{stuck, dep.Service + ", which cannot start"}
 	case st.State == stack.TaskFailed, st.StoppedByHand():
 		return finding{progress: abandoned}

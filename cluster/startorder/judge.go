@@ -58,9 +58,13 @@ func fromState(st stack.Status) map[string]*service {
 		}
 	}
 	for _, t := range st.Tasks {
-		if s := services[t.Service]; s != nil && t.Desired != stack.DesiredRemove {
-			s.tasks = append(s.tasks, task{Task: t, host: st.Nodes[t.Node].Hostname, down: st.Nodes[t.Node].Down})
+		s := services[t.Service]
+		if s == nil || t.Desired == stack.DesiredRemove {
+			continue
 		}
+		node, policy := st.Nodes[t.Node], st.Stack.Services[t.Service].Container.Restart
+		endless := policy.Condition != "" && policy.Condition != "no" && policy.MaxAttempts == 0
+		s.tasks = append(s.tasks, task{Task: t, host: node.Hostname, down: node.Down, retried: endless || t.Retry != 0})
 	}
 	return services
 }

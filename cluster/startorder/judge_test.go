@@ -123,3 +123,14 @@ func TestJudgeAsksFewNodesOfALargeService(t *testing.T) {
 		t.Errorf("%+v after %d probes", v, w.probes.Load())
 	}
 }
+
+// A container whose state file a power cut has torn counts as failed.
+func TestJudgeWaitsForAFailedTaskThatWillBeReplaced(t *testing.T) {
+	var w world
+	w.add("db", "healthy/failed")
+	w.add("web", "held", stack.Dependency{Service: "db", Condition: stack.Healthy})
+	w.st.Stack.Services["db"] = stack.Service{Container: stack.ContainerSpec{Restart: stack.RestartPolicy{Condition: "always"}}}
+	if v := Judge(t.Context(), w.st, "web", w.probe); v.WaitsFor == "" {
+		t.Error("web may start")
+	}
+}

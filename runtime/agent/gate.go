@@ -22,7 +22,7 @@ func (e *dependencyError) Unwrap() error { return errWaiting }
 
 // passGate returns a *dependencyError if act would start a container too early.
 func (a *Agent) passGate(act Action, j job, c *runtime.Container) error {
-	gated := act == Release || act == Start && replacement(j.assignment, c) && a.cfg.Booting()
+	gated := act == Release || act == Start && newDependant(j.assignment, c) && a.cfg.Booting()
 	if !gated || a.cfg.Gate == nil {
 		return nil
 	}
@@ -36,13 +36,11 @@ func (a *Agent) passGate(act Action, j job, c *runtime.Container) error {
 	return nil
 }
 
-// replacement reports whether c is a new container with dependencies that the
-// managers may not have waited for. They replace the tasks of a lost node at once,
-// and after a power cut a machine that boots slowly looks like a lost node. The
-// replacement of an exclusive task does not name its predecessor.
-func replacement(as stack.Assignment, c *runtime.Container) bool {
-	s := as.Service
-	return s != nil && len(s.DependsOn) > 0 && c.State.Status == runtime.Created && (as.Task.Replaces != "" || s.Exclusive)
+// newDependant reports whether c has dependencies and has never run. Just after a
+// power cut, the managers may not have waited for them: they trust stored health,
+// and they replace the tasks of a machine that boots slowly at once.
+func newDependant(as stack.Assignment, c *runtime.Container) bool {
+	return as.Service != nil && len(as.Service.DependsOn) > 0 && c.State.Status == runtime.Created
 }
 
 // Statuses reads the statuses of a stack's tasks from the engine, by task ID. It
