@@ -27,7 +27,8 @@ type history struct {
 	base    uint64 // nothing is known of commands up to this index
 	now     uint64 // index of the last command
 	batches []batch
-	size    int // records in batches
+	size    int  // records in batches
+	rewound bool // the state was replaced by one that is no newer, and no command has followed
 }
 
 // batch is what one command touched.
@@ -38,6 +39,10 @@ type batch struct {
 
 func (f *history) add(index uint64, touched []Touched) {
 	f.now = index
+	if f.rewound { // a reader of the replaced state may hold any index below this one
+		f.base, f.rewound = index, false
+		return
+	}
 	if len(touched) == 0 {
 		return
 	}
@@ -54,7 +59,9 @@ func (f *history) add(index uint64, touched []Touched) {
 }
 
 // reset forgets all, after the state was replaced by one of this index.
-func (f *history) reset(index uint64) { *f = history{base: index, now: index} }
+func (f *history) reset(index uint64) {
+	*f = history{base: index, now: index, rewound: index <= f.now}
+}
 
 // Since returns what the commands after index touched, in their order, and the
 // index of the last command. It is false when that is not known any more, or

@@ -86,6 +86,23 @@ func TestWhoMissedTooMuchIsTold(t *testing.T) {
 	}
 }
 
+func TestAReaderNoticesThatTheStateWasSetBack(t *testing.T) {
+	s := New()
+	apply(t, s, 1, Change{Node: &stack.Node{ID: "a"}})
+	var b bytes.Buffer
+	if err := s.Snapshot().Persist(&b); err != nil {
+		t.Fatal(err)
+	}
+	apply(t, s, 2, Change{Node: &stack.Node{ID: "b"}})
+	if err := s.Restore(&b); err != nil {
+		t.Fatal(err)
+	}
+	apply(t, s, 4)
+	if _, _, ok := s.Since(2); ok {
+		t.Error("the feed hides that node b is gone")
+	}
+}
+
 func TestNodesAreFound(t *testing.T) {
 	s := New()
 	for i, n := range []stack.Node{{ID: "abc", Hostname: "one"}, {ID: "abd", Hostname: "two"}, {ID: "one1", Hostname: "two"}} {
