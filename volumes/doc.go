@@ -12,6 +12,7 @@
 //	DataDir/volumes/NAME/_swap.json    journal of a copy-up or restore under way
 //	DataDir/volumes/.users/USER.json   the volumes of one container
 //	DataDir/volumes/.new-*, .trash-*   volumes being made and removed
+//	DataDir/volumes.json               the named volumes that should be there
 //	RunDir/volumes/USER/N              subpath and image mounts of one container
 //
 // Invariants: a volume appears and disappears by one rename; a volume with a

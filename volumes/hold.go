@@ -107,6 +107,7 @@ func (m *Manager) Replace(ctx context.Context, name string, fill func(dir string
 		}
 	}
 	staged = true
+	m.markUsed(e)
 	if err := s.Commit(); err != nil {
 		return fmt.Errorf("volume %s: %w", name, err)
 	}
@@ -126,6 +127,7 @@ func (m *Manager) CreateFrom(ctx context.Context, s Spec, fill func(dir string) 
 	if e, err := m.existing(s, true); e != nil || err != nil {
 		return Volume{}, err
 	}
+	m.forgetLost(s.Name)
 	v, err := m.Create(ctx, s)
 	if err != nil {
 		return v, err

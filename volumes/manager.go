@@ -26,6 +26,7 @@ const (
 	dataName    = "_data"
 	metaName    = "meta.json"
 	journalName = "_swap.json"
+	ledgerName  = "volumes.json"
 	usersName   = ".users"
 	newPrefix   = ".new-"
 	trashPrefix = ".trash-"
@@ -36,11 +37,16 @@ type Manager struct {
 	cfg  Config
 	root string // DataDir/volumes
 	run  string // RunDir/volumes
+	disk string // stack.Disk.ID
+
+	firstUse chan struct{} // capacity 1
 
 	mu    sync.Mutex
 	vols  map[string]*entry  // guarded by mu
 	users map[string]*record // guarded by mu; a record is replaced, never changed
 	acts  map[string]*act    // guarded by mu; by container
+
+	ledger *ledger // guarded by mu
 }
 
 // entry is one volume in memory.
@@ -61,6 +67,7 @@ type entry struct {
 	still   *still          // guarded by Manager.mu; nil mostly
 	mounted map[string]bool // guarded by op; users and holds for whom the driver mounted it
 	last    string          // guarded by Manager.mu; the last user, for RemoveAnonymous after Release
+	used    bool            // guarded by Manager.mu; it is known not to be blank
 }
 
 // Open loads the records below cfg.DataDir and repairs what a crash left.
@@ -78,6 +85,8 @@ func Open(cfg Config) (*Manager, error) {
 		vols:  map[string]*entry{},
 		users: map[string]*record{},
 		acts:  map[string]*act{},
+
+		firstUse: make(chan struct{}, 1),
 	}
 	for _, dir := range []string{filepath.Join(m.root, usersName), m.run} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -109,6 +118,10 @@ func (m *Manager) load() error {
 		}
 		m.loadVolume(name)
 	}
+	if m.disk, err = diskID(m.root); err != nil {
+		return err
+	}
+	m.ledger = openLedger(filepath.Join(m.cfg.DataDir, ledgerName), m.vols, m.cfg.Log)
 	return m.loadUsers()
 }
 
@@ -186,6 +199,9 @@ func (m *Manager) ensure(ctx context.Context, s Spec, fill func(dir string) erro
 	}
 	if e, err := m.existing(s, fill != nil); e != nil || err != nil {
 		return e, err
+	}
+	if err := m.checkNotLost(s.Name); err != nil && fill == nil {
+		return nil, err
 	}
 	v := Volume{Name: s.Name, Driver: s.Driver, Options: s.Options, Labels: s.Labels, Created: wallclock.Now().UTC(), Anonymous: anonymous}
 	if _, ok := s.Labels[AnonymousLabel]; ok {
@@ -282,6 +298,7 @@ func (m *Manager) adopt(e *entry, tmp string) error {
 		return err
 	}
 	m.vols[e.v.Name] = e
+	m.ledger.add(e.v)
 	return nil
 }
 

@@ -236,6 +236,7 @@ func (p *preparation) mountVolume(ctx context.Context, e *entry, mt stack.Mount)
 	if err != nil {
 		return "", err
 	}
+	p.m.markUsed(e)
 	_, seen := p.old.at(mt.Target)
 	if seen || mt.NoCopy || mt.Subpath != "" || p.rootfs == "" {
 		return path, nil

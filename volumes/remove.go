@@ -33,8 +33,11 @@ func (e *InUse) Unwrap() error { return runtime.ErrConflict }
 
 // Remove removes a volume and its content. One that has users is refused
 // (runtime.ErrConflict names them), also with force; force forgives a missing
-// volume and a driver that fails.
+// volume and a driver that fails. Removing a lost volume lets it be created again.
 func (m *Manager) Remove(ctx context.Context, name string, force bool) error {
+	if m.forgetLost(name) {
+		return nil
+	}
 	_, err := m.remove(ctx, name, force)
 	var used *InUse
 	if errors.As(err, &used) && m.cfg.UserName != nil {
@@ -89,7 +92,9 @@ func (m *Manager) discard(e *entry, trash string) error {
 	if err := m.checkUnusedLocked(e); err != nil {
 		return err
 	}
+	m.ledger.remove(e.v.Name)
 	if err := os.Rename(e.dir, trash); err != nil {
+		m.ledger.add(e.v)
 		return err
 	}
 	delete(m.vols, e.v.Name)

@@ -69,11 +69,14 @@ func (m *Manager) move(e, to *entry) error {
 	if m.vols[to.v.Name] != nil {
 		return fmt.Errorf("volume %s exists: %w", to.v.Name, runtime.ErrConflict)
 	}
+	m.ledger.remove(e.v.Name)
 	if err := os.Rename(e.dir, to.dir); err != nil {
+		m.ledger.add(e.v)
 		return err
 	}
 	delete(m.vols, e.v.Name)
 	m.vols[to.v.Name] = to
+	m.ledger.add(to.v)
 	e.gone = true
 	return nil
 }

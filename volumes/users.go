@@ -153,6 +153,9 @@ func (m *Manager) takeDown(ctx context.Context, user string) error {
 	for _, name := range r.volumes() {
 		if e, err := m.entry(name); err == nil {
 			errs = append(errs, m.unmountFor(ctx, e, user))
+			if r.Mounted == durable.Boot() {
+				m.markUsed(e)
+			}
 		}
 	}
 	return errors.Join(errs...)
