@@ -121,7 +121,8 @@ var layers = []struct {
 	{[]string{"cluster/view"}, []string{"stack", "stack/plan", "runtime", "cluster/state", "cluster/schedule", "cluster/address"}, "pure functions of a snapshot"},
 	{[]string{"cluster/allocate", "cluster/vault"}, []string{"stack", "runtime", "cluster/state", "cluster/view", "cluster/seal"}, "they return changes; the caller stores them"},
 	{[]string{"cluster/deploy"}, []string{"stack", "stack/plan", "runtime", "cluster/state", "cluster/schedule", "cluster/view", "cluster/allocate", "cluster/vault"}, "reaches consensus and other nodes through interfaces that it declares"},
-	{[]string{"cluster/loop"}, []string{"stack", "cluster/state", "cluster/schedule", "cluster/reconcile", "cluster/address"}, "wires the pure subjects, and is as pure itself"},
+	{[]string{"cluster/binding"}, []string{"stack", "cluster/state"}, "a pure subject"},
+	{[]string{"cluster/loop"}, []string{"stack", "cluster/binding", "cluster/state", "cluster/schedule", "cluster/reconcile", "cluster/address"}, "wires the pure subjects, and is as pure itself"},
 	{[]string{"cluster/consensus", "cluster/dispatch", "cluster/gossip"}, []string{"stack", "cluster/state", "internal/durable"}, "adapters never import each other"},
 	{[]string{"cluster/identity", "cluster/seal"}, []string{"stack", "runtime", "internal/durable"}, "certificates and keys of one node: no network, no state"},
 	{[]string{"cluster/port"}, []string{"stack", "runtime", "cluster/identity"}, "connections by identity; what they carry is others'"},
@@ -258,7 +259,7 @@ var impure = map[string][]string{
 }
 
 func TestPurePackagesStayPure(t *testing.T) {
-	pure := []string{"api/readiness", "stack", "stack/plan", "cluster/state", "cluster/reconcile", "cluster/schedule", "cluster/loop", "cluster/address", "cluster/view", "overlaynet/ipam", "overlaynet/desired"}
+	pure := []string{"api/readiness", "stack", "stack/plan", "cluster/state", "cluster/reconcile", "cluster/schedule", "cluster/loop", "cluster/binding", "cluster/address", "cluster/view", "overlaynet/ipam", "overlaynet/desired"}
 	for _, f := range sources(t) {
 		if f.test || !within(f.dir, pure...) {
 			continue

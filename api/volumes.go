@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/dhow-project/dhow/stack"
 )
@@ -52,6 +53,23 @@ type RestoreResult = stack.RestoreResult
 // VolumePlace is the answer of GET /dhow/v1/volumes/{name}/node.
 type VolumePlace struct {
 	Node string `json:"node,omitempty"` // ID of the node whose volume services use; "": none yet
+}
+
+// VolumeBinding is that answer with the fields that later releases added.
+type VolumeBinding struct {
+	VolumePlace
+	Lost  bool     `json:"lost,omitempty"`  // the volume is missing from that node's disk
+	Spare []string `json:"spare,omitempty"` // IDs of the nodes with a copy that services do not use
+}
+
+// VolumeCopy is an element of the answer of GET /dhow/v1/volumes.
+type VolumeCopy = stack.VolumeCopy
+
+// VolumeUsage is the answer of GET /dhow/v1/volumes/{name}/usage.
+type VolumeUsage struct {
+	Size     int64     `json:"size"`     // bytes on disk
+	LastUsed time.Time `json:"lastUsed"` // last mount, unmount or write, by the node's clock
+	Mounted  bool      `json:"mounted,omitempty"`
 }
 
 // WarningsHeader follows an exported volume, as a trailer: what could not be kept

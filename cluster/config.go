@@ -40,6 +40,7 @@ type Config struct {
 	// For the leader's loop.
 
 	Inventory  loop.Inventory // the nodes' images and volumes; nil: unknown
+	Disks      Disks          // the identities of those volumes; nil: none are stored
 	DrainGrace time.Duration  // between taking a task out of load balancing and stopping it
 }
 

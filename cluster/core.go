@@ -110,6 +110,9 @@ func (c core) Touched(since uint64) dispatch.Touched {
 			if v := snap.Volume(t.Key); v == nil || wasRestored(v) {
 				out.View = true
 			}
+		case state.TableVolumeCopy:
+			v := snap.Volume(state.CopiedVolume(t.Key))
+			out.View = out.View || v != nil && len(v.Superseded) > 0
 		case state.TableTask:
 			if ids, seen := out.Nodes[t.Node]; t.Node != "" && (!seen || ids != nil) {
 				out.Nodes[t.Node] = append(ids, t.Key)

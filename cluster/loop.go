@@ -14,10 +14,11 @@ import (
 func (m *Manager) reconcile(ctx context.Context) error {
 	l := loop.New(m.loopConfig(m.openAddresses()))
 	defer m.closeAddresses()
+	disks := &diskRecorder{disks: m.cfg.Disks, write: m.write, log: m.log}
 	backoff := time.Duration(0)
 	for {
 		changed, had := m.store.Changed(), m.inventoryChanged()
-		next, err := m.round(ctx, l)
+		next, err := m.round(ctx, l, disks)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -67,11 +68,14 @@ func (m *Manager) closeAddresses() {
 }
 
 // round runs one round of the loop under the write lock.
-func (m *Manager) round(ctx context.Context, l *loop.Loop) (time.Time, error) {
+func (m *Manager) round(ctx context.Context, l *loop.Loop, disks *diskRecorder) (time.Time, error) {
 	if err := m.write.Lock(ctx); err != nil {
 		return time.Time{}, err
 	}
 	defer m.write.Unlock()
+	if err := disks.recordLocked(ctx); err != nil {
+		return time.Time{}, err
+	}
 	next, err := l.Round(ctx, wallclock.Now())
 	return wallclock.Monotonic(next), err
 }

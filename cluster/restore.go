@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 
+	"github.com/dhow-project/dhow/cluster/binding"
 	"github.com/dhow-project/dhow/cluster/consensus"
 	"github.com/dhow-project/dhow/cluster/seal"
 	"github.com/dhow-project/dhow/cluster/state"
@@ -67,14 +68,7 @@ func (t *restorer) changes() ([]state.Change, error) {
 		}
 		out = append(out, more...)
 	}
-	for _, v := range t.archive.Volumes() {
-		if match := t.matches[v.Node]; match != "" && match != v.Node {
-			moved := *v
-			moved.Node = match
-			out = append(out, state.Change{Volume: &moved})
-		}
-	}
-	return out, nil
+	return append(out, binding.Restore(t.archive, t.current, t.matches)...), nil
 }
 
 // matchNodes maps archived nodes to current ones, by ID or else by a unique host name.

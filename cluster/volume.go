@@ -6,11 +6,14 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/dhow-project/dhow/cluster/binding"
 	"github.com/dhow-project/dhow/cluster/dispatch"
 	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
+	"github.com/dhow-project/dhow/stack"
 )
 
 // VolumeNode returns the node that a volume is bound to, or "".
@@ -19,6 +22,44 @@ func (m *Manager) VolumeNode(name string) string {
 		return v.Node
 	}
 	return ""
+}
+
+// VolumeLost reports whether the node that a volume is bound to has lost it.
+func (m *Manager) VolumeLost(name string) bool {
+	v := m.store.Snapshot().Volume(name)
+	return v != nil && v.Lost
+}
+
+// VolumeCopies lists the copies of a volume on all nodes, including those that are
+// down. An empty name lists all volumes.
+func (m *Manager) VolumeCopies(name string) []stack.VolumeCopy {
+	return binding.List(m.store.Snapshot(), name)
+}
+
+// AdoptVolume binds a volume to the copy on a node. Tasks on another copy move there.
+func (m *Manager) AdoptVolume(ctx context.Context, name, node string) error {
+	err := m.write.update(ctx, func(snap *state.Snapshot) ([]state.Change, error) {
+		if snap.Format() < binding.Format {
+			return nil, fmt.Errorf("a manager runs an older release; upgrade it first: %w", runtime.ErrConflict)
+		}
+		if snap.VolumeCopy(name, node) == nil {
+			return nil, fmt.Errorf("node %s has no such volume; find it with `dhow volume ls` and pass --node: %w", hostname(snap, node), runtime.ErrNotFound)
+		}
+		v := state.Volume{Name: name, Created: wallclock.Now().UnixNano()}
+		if old := snap.Volume(name); old != nil {
+			v = *old
+		}
+		if wasRestored(&v) { // the user's choice overrides earlier restores
+			v.Labels = maps.Clone(v.Labels)
+			v.Labels[restoredLabel], v.Superseded = "", nil
+		}
+		return []state.Change{{Volume: binding.To(snap, v, node)}}, nil
+	})
+	if err != nil {
+		return fmt.Errorf("adopt volume %s: %w", name, err)
+	}
+	m.log.Info("volume adopted", "volume", name, "node", node)
+	return nil
 }
 
 // BindVolume records that a volume was restored or imported on a node, so that its
@@ -35,9 +76,9 @@ func (m *Manager) BindVolume(ctx context.Context, name, node string, made bool) 
 	switch {
 	case snap.Node(node) == nil:
 		return fmt.Errorf("bind volume %s: node %s: %w", name, node, runtime.ErrNotFound)
-	case rec == nil && !made, rec != nil && rec.Node == node:
+	case rec == nil && !made, rec != nil && rec.Node == node && !rec.Lost:
 		return nil // an unbound volume may exist on every node
-	case rec != nil && m.hasVolume(snap, rec.Node, name):
+	case rec != nil && !rec.Lost && m.hasVolume(snap, rec.Node, name):
 		if !made {
 			return nil
 		}
@@ -49,12 +90,16 @@ func (m *Manager) BindVolume(ctx context.Context, name, node string, made bool) 
 	if next.Labels == nil {
 		next.Labels = map[string]string{}
 	}
-	next.Labels[restoredLabel] = holdersBefore(next.Labels[restoredLabel], next.Node, node)
-	next.Node, next.Created = node, wallclock.Now().UnixNano()
-	if _, err := m.write.Propose(ctx, []state.Change{{Volume: &next}}); err != nil {
+	unidentified := next.Node
+	if next.ID != "" {
+		unidentified = ""
+	}
+	next.Labels[restoredLabel] = holdersBefore(next.Labels[restoredLabel], unidentified, node)
+	next.Created = wallclock.Now().UnixNano()
+	if _, err := m.write.Propose(ctx, []state.Change{{Volume: binding.Replace(snap, next, node)}}); err != nil {
 		return fmt.Errorf("bind volume %s: %w", name, err)
 	}
-	m.log.Info("volume has its content from a backup or an archive, and belongs to this node now", "volume", name, "node", node, "before", next.Labels[restoredLabel])
+	m.log.Info("volume has its content from a backup or an archive, and belongs to this node now", "volume", name, "node", node, "before", next.Node)
 	return nil
 }
 
@@ -101,16 +146,17 @@ func hostname(snap *state.Snapshot, node string) string {
 	return node
 }
 
-// AwaitVolume returns when this manager knows that a node has a volume.
+// AwaitVolume returns when the managers have stored that a node has a volume. While one
+// of them runs an older release, only the leader knows it.
 func (m *Manager) AwaitVolume(ctx context.Context, name, node string) error {
 	for m.cfg.Inventory != nil {
-		changed := m.cfg.Inventory.Changed()
-		if _, volumes, _ := m.cfg.Inventory.Inventory(node); slices.Contains(volumes, name) {
+		reported, stored := m.cfg.Inventory.Changed(), m.store.Changed()
+		snap := m.store.Snapshot()
+		_, volumes, _ := m.cfg.Inventory.Inventory(node)
+		if slices.Contains(volumes, name) && (snap.Format() < binding.Format || snap.VolumeCopy(name, node) != nil) {
 			break
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !waitFor(ctx, reported, stored, time.Time{}) {
 			return fmt.Errorf("hear from node %s of volume %s: %w", node, name, ctx.Err())
 		}
 	}
@@ -118,7 +164,7 @@ func (m *Manager) AwaitVolume(ctx context.Context, name, node string) error {
 }
 
 // restoredLabel marks the record of a restored or imported volume. Its value lists the
-// nodes that held the volume before, separated by commas.
+// nodes that held the volume before and reported no ID for it, separated by commas.
 const restoredLabel = "dhow.restored"
 
 // holdersBefore adds node to a list of previous holders and removes now, the new
@@ -137,13 +183,16 @@ func wasRestored(v *state.Volume) bool {
 	return is
 }
 
-// restored lists the restored volumes with the nodes whose copy is stale. These are
-// the previous holders and, if one of them was removed, all nodes that joined since,
-// because it may have rejoined under a new ID.
+// restored lists the restored volumes with the nodes whose copy is stale. Where an
+// older release reported no volume ID, these are the previous holders and, if one of
+// them was removed, all nodes that joined since, because it may have rejoined.
 func restored(snap *state.Snapshot) (out []dispatch.Restored) {
 	for _, v := range snap.Volumes() {
 		if !wasRestored(v) {
 			continue
+		}
+		for _, c := range binding.Outdated(snap, v) {
+			out = append(out, dispatch.Restored{Name: v.Name, Node: v.Node, Time: v.Created, Stale: []string{c.Node}, ID: c.ID})
 		}
 		r := dispatch.Restored{Name: v.Name, Node: v.Node, Time: v.Created}
 		before := strings.Split(v.Labels[restoredLabel], ",")
@@ -160,19 +209,36 @@ func restored(snap *state.Snapshot) (out []dispatch.Restored) {
 	return out
 }
 
-// ForgetVolume drops a volume's binding, after the volume was removed or its node was
-// lost. The next task that uses it binds it again.
-func (m *Manager) ForgetVolume(ctx context.Context, name string) error {
-	if err := m.write.Lock(ctx); err != nil {
+// ForgetVolume gives up a volume on one node, or on any if node is empty, after it was
+// removed or its node was lost. The next task that uses it binds it again.
+func (m *Manager) ForgetVolume(ctx context.Context, name, node string) error {
+	m.awaitRemoval(ctx, name, node)
+	var changes []state.Change
+	err := m.write.update(ctx, func(snap *state.Snapshot) ([]state.Change, error) {
+		changes = binding.Forget(snap, name, node)
+		return changes, nil
+	})
+	if err != nil {
 		return fmt.Errorf("forget volume %s: %w", name, err)
 	}
-	defer m.write.Unlock()
-	if m.store.Snapshot().Volume(name) == nil {
-		return nil
+	if len(changes) > 0 {
+		m.log.Info("volume forgotten", "volume", name, "node", node)
 	}
-	if _, err := m.write.Propose(ctx, []state.Change{{Delete: &state.Key{Table: state.TableVolume, Name: name}}}); err != nil {
-		return fmt.Errorf("forget volume %s: %w", name, err)
-	}
-	m.log.Info("volume is nowhere any more", "volume", name)
 	return nil
+}
+
+// removalTimeout bounds awaitRemoval, because the volume may have been created again.
+const removalTimeout = 2 * time.Second
+
+// awaitRemoval waits until a live node has reported the removal of its copy. Until then
+// the scheduler could choose that node over one that still has the volume.
+func (m *Manager) awaitRemoval(ctx context.Context, name, node string) {
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+	defer cancel()
+	for {
+		changed, snap := m.store.Changed(), m.store.Snapshot()
+		if snap.VolumeCopy(name, node) == nil || snap.Node(node).Down || !snap.Cluster().Open || !wait(ctx, changed, time.Time{}) {
+			return
+		}
+	}
 }

@@ -65,6 +65,37 @@ func (c *Client) RemoveVolumeEverywhere(ctx context.Context, name string) error 
 	return c.delete(ctx, docker+"/volumes/"+segment(name), q)
 }
 
+// RemoveUsedVolume removes the copy of a volume that services used, and keeps other
+// volumes of that name. A daemon of an older release removes them all.
+func (c *Client) RemoveUsedVolume(ctx context.Context, name string) error {
+	q := url.Values{}
+	set(q, "everywhere", true)
+	set(q, "used", true)
+	return c.delete(ctx, docker+"/volumes/"+segment(name), q)
+}
+
+// VolumeCopies lists the named volumes of all nodes, including nodes that are down.
+func (c *Client) VolumeCopies(ctx context.Context) ([]api.VolumeCopy, error) {
+	var out []api.VolumeCopy
+	err := c.get(ctx, "/dhow/v1/volumes", nil, &out)
+	return out, err
+}
+
+// VolumeUsage measures a volume of the daemon's node, or of the node given to At.
+func (c *Client) VolumeUsage(ctx context.Context, name string) (api.VolumeUsage, error) {
+	var out api.VolumeUsage
+	err := c.get(ctx, "/dhow/v1/volumes/"+segment(name)+"/usage", nil, &out)
+	return out, err
+}
+
+// AdoptVolume makes services use the copy of a volume on a node, given by ID or host
+// name. An empty node means the daemon's own.
+func (c *Client) AdoptVolume(ctx context.Context, name, node string) error {
+	q := url.Values{}
+	setText(q, "node", node)
+	return c.post(ctx, "/dhow/v1/volumes/"+segment(name)+"/adopt", q, nil, nil)
+}
+
 // PruneVolumes removes unused anonymous volumes, with all also named ones.
 func (c *Client) PruneVolumes(ctx context.Context, all bool, f Filters) (volume.PruneReport, error) {
 	filters := Filters{}

@@ -142,7 +142,13 @@ func (s *server) toNode(w http.ResponseWriter, r *http.Request) (done bool, err 
 // peer finds another node by ID, hostname or unique beginning of its ID.
 func (s *server) peer(ref string) (stack.Peer, error) {
 	var found []stack.Peer
-	for _, p := range s.Cluster.Peers() {
+	peers := s.Cluster.Peers()
+	for _, p := range peers { // a machine that joined again shares its name with its old node
+		if p.Hostname == ref && !p.Down {
+			return p, nil
+		}
+	}
+	for _, p := range peers {
 		if p.ID == ref || p.Hostname == ref {
 			return p, nil
 		}

@@ -117,6 +117,7 @@ type Volumes interface {
 	Prune(ctx context.Context, all bool, labels map[string]string) (runtime.PruneReport, error)
 	Users(name string) []string
 	Usage(ctx context.Context, name string) (int64, error)
+	LastUse(ctx context.Context, name string) (last time.Time, mounted bool, err error)
 }
 
 // Backups saves volumes to repositories and brings them back.

@@ -138,9 +138,12 @@ func (f *fakeStacks) Changed() <-chan struct{} {
 	return f.changed
 }
 
-func (f *fakeStacks) ForgetVolume(_ context.Context, name string) error {
+func (f *fakeStacks) ForgetVolume(_ context.Context, name, node string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if node != "" && f.bound[name] != node {
+		return nil
+	}
 	delete(f.bound, name)
 	f.touchLocked("forget volume " + name)
 	return nil
@@ -171,6 +174,14 @@ func (f *fakeStacks) ClaimVolume(_ context.Context, name, node string) error {
 	f.bound[name] = node
 	return nil
 }
+
+func (f *fakeStacks) AdoptVolume(ctx context.Context, name, node string) error {
+	return f.BindVolume(ctx, name, node, true)
+}
+
+func (f *fakeStacks) VolumeLost(string) bool { return false }
+
+func (f *fakeStacks) VolumeCopies(string) []stack.VolumeCopy { return nil }
 
 func (f *fakeStacks) AwaitVolume(context.Context, string, string) error { return nil }
 

@@ -59,10 +59,13 @@ type networkManager interface {
 
 type volumeManager interface {
 	VolumeNode(name string) string
+	VolumeLost(name string) bool
+	VolumeCopies(name string) []stack.VolumeCopy
 	BindVolume(ctx context.Context, name, node string, made bool) error
 	ClaimVolume(ctx context.Context, name, node string) error
 	AwaitVolume(ctx context.Context, name, node string) error
-	ForgetVolume(ctx context.Context, name string) error
+	AdoptVolume(ctx context.Context, name, node string) error
+	ForgetVolume(ctx context.Context, name, node string) error
 }
 
 type fileManager interface {

@@ -19,6 +19,7 @@ func (s *server) volumeRoutes() {
 	s.onVolume("GET /volumes/{name}", s.inspectVolume)
 	s.onVolume("DELETE /volumes/{name}", s.removeVolume)
 	s.boundRoutes()
+	s.copyRoutes()
 	s.handle("PUT /volumes/{name}", func(http.ResponseWriter, *http.Request) error {
 		return notYet("updating a volume: there are no cluster volumes")
 	})
@@ -107,7 +108,7 @@ func (s *server) createVolumeAway(w http.ResponseWriter, r *http.Request) (done 
 	}
 	r.Body = body.reader()
 	var req volume.CreateRequest
-	if ref == "" && json.Unmarshal(body.data, &req) == nil && req.Name != "" {
+	if json.Unmarshal(body.data, &req) == nil && ref == "" && req.Name != "" {
 		if ref, err = s.boundTo(r.Context(), req.Name); err != nil {
 			return true, err
 		}
@@ -124,7 +125,7 @@ func (s *server) createVolumeAway(w http.ResponseWriter, r *http.Request) (done 
 	}
 	return true, s.pass(w, r, p.ID, passing{body: body, inspect: func(answer []byte) {
 		var made volume.Volume
-		if json.Unmarshal(answer, &made) == nil {
+		if json.Unmarshal(answer, &made) == nil && req.Name != "" {
 			s.await(r.Context(), made.Name, p.ID)
 		}
 	}})
@@ -145,6 +146,9 @@ func (s *server) inspectVolume(w http.ResponseWriter, r *http.Request) error {
 
 func (s *server) removeVolume(w http.ResponseWriter, r *http.Request) error {
 	name, force := r.PathValue("name"), flag(r, "force")
+	if flag(r, "used") && s.Cluster != nil && !forwarded(r) {
+		return noContent(w, s.removeUsedVolume(r.Context(), name))
+	}
 	if flag(r, "everywhere") && !s.alone(r) {
 		return s.removeVolumeEverywhere(w, r, name, force)
 	}
@@ -157,11 +161,11 @@ func (s *server) removeVolume(w http.ResponseWriter, r *http.Request) error {
 		err = nil // as in Docker: it is gone
 	}
 	if err == nil && !forwarded(r) && s.Cluster != nil {
-		node := s.Cluster.Self()
-		if missing != nil {
-			node = "" // nobody has it, also not the node that the managers think of
+		if missing != nil && r.Header.Get(api.NodeHeader) == "" { // no node has it
+			err = s.giveUp(r.Context(), name)
+		} else {
+			err = s.forget(r.Context(), name, s.Cluster.Self())
 		}
-		err = s.forget(r.Context(), name, node)
 	}
 	return noContent(w, noSuchVolume(name, err))
 }

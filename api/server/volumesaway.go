@@ -54,7 +54,11 @@ func (s *server) volumeSite(r *http.Request, name, ref string) (site, error) {
 		ref = ""
 	}
 	if ref != "" {
-		return s.siteOn(r.Context(), name, ref)
+		node, err := s.copyNode(ref)
+		if err != nil {
+			return site{}, err
+		}
+		return s.siteOn(r.Context(), name, node)
 	}
 	_, err := s.Volumes.Inspect(r.Context(), name)
 	if !errors.Is(err, runtime.ErrNotFound) {
@@ -160,11 +164,8 @@ func (s *server) volumeAway(r *http.Request, name string) (string, error) {
 		return "", nil
 	}
 	if ref := r.Header.Get(api.NodeHeader); ref != "" {
-		if s.isSelf(ref) {
-			return "", nil
-		}
-		p, err := s.peer(ref)
-		return p.ID, err
+		node, err := s.copyNode(ref)
+		return s.siteAt(node).node, err
 	}
 	if _, err := s.Volumes.Inspect(r.Context(), name); !errors.Is(err, runtime.ErrNotFound) {
 		if err == nil && flag(r, "sure") && !s.alone(r) {
@@ -208,14 +209,19 @@ func hosts(nodes []stack.Peer) string {
 // of its place; done is false when it is to be removed here.
 func (s *server) removeVolumeAway(w http.ResponseWriter, r *http.Request, name string, force bool) (done bool, err error) {
 	node, err := s.volumeAway(r, name)
+	if err == nil && flag(r, "sure") && !s.alone(r) && r.Header.Get(api.NodeHeader) == "" {
+		err = s.checkMeant(r.Context(), name, first(node, s.Cluster.Self()))
+	}
 	var lost *unheard
 	switch {
 	case errors.As(err, &lost) && force: // its node may be gone for good: what needs it may start anew elsewhere
-		return true, noContent(w, s.forget(r.Context(), name, ""))
+		return true, noContent(w, s.giveUp(r.Context(), name))
 	case lost != nil:
 		return true, fmt.Errorf("%w; --force forgets where it is, and lets it be made anew on another node", err)
 	case err != nil || node == "":
 		return err != nil, err
+	case force && s.down(node):
+		return true, noContent(w, s.forget(r.Context(), name, node))
 	}
 	if err := s.tell(r.Context(), node, "/volumes/"+url.PathEscape(name)); err != nil {
 		return true, err

@@ -32,7 +32,17 @@ func (s *server) getVolumeNode(w http.ResponseWriter, r *http.Request, m Manager
 			return err
 		}
 	}
-	return ok(w, api.VolumePlace{Node: m.VolumeNode(name)})
+	return ok(w, bindingOf(m, name))
+}
+
+func bindingOf(m Manager, name string) (at api.VolumeBinding) {
+	at.Node, at.Lost = m.VolumeNode(name), m.VolumeLost(name)
+	for _, c := range m.VolumeCopies(name) {
+		if c.Spare {
+			at.Spare = append(at.Spare, c.Node)
+		}
+	}
+	return at
 }
 
 func (s *server) putVolumeNode(w http.ResponseWriter, r *http.Request, m Manager) error {
@@ -45,10 +55,7 @@ func (s *server) putVolumeNode(w http.ResponseWriter, r *http.Request, m Manager
 // forgetVolume unbinds a volume. If the request names a node, it unbinds it only from that node.
 func (s *server) forgetVolume(w http.ResponseWriter, r *http.Request, m Manager) error {
 	name, node := r.PathValue("name"), r.URL.Query().Get("node")
-	if node != "" && m.VolumeNode(name) != node {
-		return noContent(w, nil)
-	}
-	return noContent(w, m.ForgetVolume(r.Context(), name))
+	return noContent(w, m.ForgetVolume(r.Context(), name, node))
 }
 
 // askLeader runs an operation on a volume's binding: directly if this node leads,
@@ -89,10 +96,7 @@ func definite(err error) bool {
 // forget unbinds a volume from a node, or from any node if node is empty.
 func (s *server) forget(ctx context.Context, name, node string) error {
 	err := s.askLeader(context.WithoutCancel(ctx), http.MethodDelete, name, url.Values{"node": {node}}, nil, func(ctx context.Context, m Manager) error {
-		if node != "" && m.VolumeNode(name) != node {
-			return nil
-		}
-		return m.ForgetVolume(ctx, name)
+		return m.ForgetVolume(ctx, name, node)
 	})
 	if errors.Is(err, runtime.ErrNotFound) {
 		return nil
@@ -105,12 +109,17 @@ func (s *server) boundTo(ctx context.Context, name string) (string, error) {
 	if _, known := s.Cluster.Leader(); !known {
 		return "", nil // a read does not wait for a leader
 	}
-	var at api.VolumePlace
-	err := s.askLeader(ctx, http.MethodGet, name, nil, &at, func(_ context.Context, m Manager) error {
-		at.Node = m.VolumeNode(name)
+	at, err := s.placeOf(ctx, name)
+	return at.Node, err
+}
+
+// placeOf asks the leader for the binding of a volume.
+func (s *server) placeOf(ctx context.Context, name string) (at api.VolumeBinding, err error) {
+	err = s.askLeader(ctx, http.MethodGet, name, nil, &at, func(_ context.Context, m Manager) error {
+		at = bindingOf(m, name)
 		return nil
 	})
-	return at.Node, err
+	return at, err
 }
 
 // bind tells the leader that a volume's content is now on a node. The warnings are
@@ -171,14 +180,12 @@ func (s *server) unmake(ctx context.Context, name string, at site) error {
 	return s.Volumes.Remove(ctx, name, true)
 }
 
-// await waits briefly until the leader knows that a node has a volume. A timeout is
-// not an error, because the volume exists either way.
+// await waits until the managers know that a node has a volume. A timeout is not an
+// error: the volume exists, and the next leader hears of it before it creates another.
 func (s *server) await(ctx context.Context, name, node string) {
 	if _, known := s.Cluster.Leader(); !known || len(s.Cluster.Peers()) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, downTime)
-	defer cancel()
 	err := s.askLeader(ctx, http.MethodGet, name, url.Values{"has": {node}}, nil, func(ctx context.Context, m Manager) error {
 		return m.AwaitVolume(ctx, name, node)
 	})

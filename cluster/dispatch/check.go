@@ -19,6 +19,7 @@ const (
 	maxTopics      = 10_000   // of one node
 	maxText        = 4096     // bytes of a name
 	maxMessageText = 16 << 10 // bytes of a status message
+	maxID          = 64       // bytes of the ID of a disk or volume
 	maxHealth      = 32       // bytes of a health
 	maxCount       = 1 << 40  // restarts
 )
@@ -151,6 +152,21 @@ func (d *Description) check() error {
 			}
 		}
 	}
+	return checkDisk(d.Disk)
+}
+
+func checkDisk(d *stack.Disk) error {
+	if d == nil {
+		return nil
+	}
+	if len(d.ID) > maxID || len(d.Volumes) > maxNames || len(d.Removed) > maxNames {
+		return errors.New("the report of volumes is too large")
+	}
+	for name, v := range d.Volumes {
+		if !validName(name) || len(v.ID) > maxID {
+			return fmt.Errorf("volume with a name of %d bytes and an ID of %d", len(name), len(v.ID))
+		}
+	}
 	return nil
 }
 
@@ -161,6 +177,9 @@ func (d Description) bounded() Description {
 		return list[:min(len(list), maxNames)]
 	}
 	d.Images, d.Volumes = names(d.Images), names(d.Volumes)
+	if checkDisk(d.Disk) != nil {
+		d.Disk = nil // a partial report would declare volumes lost
+	}
 	return d
 }
 

@@ -68,6 +68,7 @@ type Restored struct {
 	Node  string   `json:"node"`
 	Time  int64    `json:"time"`            // Unix nanoseconds
 	Stale []string `json:"stale,omitempty"` // IDs of nodes that may have an outdated volume of this name
+	ID    string   `json:"id,omitempty"`    // of the outdated volume; empty: any that was created before Time
 }
 
 // Node is a node as the others know it.
@@ -110,4 +111,6 @@ type Description struct {
 	Node    stack.Node `json:"node"`              // the leader ignores the fields that managers own
 	Images  []string   `json:"images,omitempty"`  // IDs and digests of the images it has, sorted
 	Volumes []string   `json:"volumes,omitempty"` // names of the volumes it has, sorted
+
+	Disk *stack.Disk `json:"disk,omitempty"` // nil from older releases
 }

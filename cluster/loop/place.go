@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dhow-project/dhow/cluster/binding"
 	"github.com/dhow-project/dhow/cluster/reconcile"
 	"github.com/dhow-project/dhow/cluster/schedule"
 	"github.com/dhow-project/dhow/cluster/state"
@@ -88,7 +89,7 @@ func (p *placer) place(t *stack.Task) schedule.Assignment {
 			r.Replaces = old.Node
 		}
 	}
-	return p.view.cluster.Place([]schedule.Request{r})[0]
+	return p.placeWithVolumes(&r)
 }
 
 // home is the only node for a task: where the stack's files are that it mounts,
@@ -117,7 +118,7 @@ func (p *placer) volumes(spec *stack.Service) []schedule.Volume {
 			want.Node = rec.Node
 		} else {
 			p.view.fresh(p.has, p.now)
-			want.Nodes = slices.Sorted(maps.Keys(p.view.have[v.Name]))
+			want.Nodes = binding.Candidates(p.view.snap, v.Name, slices.Collect(maps.Keys(p.view.have[v.Name])))
 		}
 		out = append(out, want)
 	}
@@ -131,11 +132,11 @@ func (p *placer) bind(name, node string) *state.Volume {
 		if v.Name != name {
 			continue
 		}
-		out := &state.Volume{Name: name, Key: key, Node: node, Driver: v.Driver, Labels: v.Labels, Created: p.now.UnixNano()}
+		out := state.Volume{Name: name, Key: key, Driver: v.Driver, Labels: v.Labels, Created: p.now.UnixNano()}
 		if !v.External {
 			out.Stack = p.stack.Name
 		}
-		return out
+		return binding.To(p.view.snap, out, node)
 	}
 	return nil
 }

@@ -109,12 +109,9 @@ func (v *view) touch(what *state.Touched, old *state.Snapshot, t *touches) {
 	case state.TableNode:
 		v.touchNode(what.Key, old, t)
 	case state.TableVolume:
-		node := ""
-		if vol := v.snap.Volume(what.Key); vol != nil {
-			node = vol.Node
-		}
-		v.cluster.BindVolume(what.Key, node)
-		t.freed = true // whoever waits for it, of whatever stack: it may be on another node now
+		v.touchVolume(what.Key, old, t)
+	case state.TableVolumeCopy:
+		t.freed = true // a task may wait for this volume
 	case state.TableCluster:
 		if c := old.Cluster(); c == nil || !c.Open { // it may have been opened
 			for _, s := range v.snap.Stacks() {

@@ -4,11 +4,13 @@ import (
 	"context"
 	"hash/fnv"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/dhow-project/dhow/cluster/dispatch"
+	"github.com/dhow-project/dhow/stack"
 )
 
 // inventory tracks the images and volumes of this node and, on the leader, of every
@@ -25,10 +27,42 @@ type inventory struct {
 type nodeInventory struct {
 	images, volumes []string
 	version         uint64
+	disk            *stack.Disk // never nil after a report
 }
 
 func inventoryOf(d *dispatch.Description) nodeInventory {
-	return nodeInventory{d.Images, d.Volumes, digest(d)}
+	disk := d.Disk
+	if disk == nil { // an older release reports only names
+		disk = &stack.Disk{Volumes: map[string]stack.DiskVolume{}}
+		for _, name := range d.Volumes {
+			if !anonymousName.MatchString(name) {
+				disk.Volumes[name] = stack.DiskVolume{}
+			}
+		}
+	}
+	return nodeInventory{d.Images, d.Volumes, digest(d), disk}
+}
+
+var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+// after returns s with the disk of old if that is equal, so that pointers can be compared.
+func (s nodeInventory) after(old nodeInventory) nodeInventory {
+	if a, b := s.disk, old.disk; a != nil && b != nil && a.ID == b.ID && maps.Equal(a.Volumes, b.Volumes) && slices.Equal(a.Removed, b.Removed) {
+		s.disk = b
+	}
+	return s
+}
+
+func (s nodeInventory) same(o nodeInventory) bool { return s.version == o.version && s.disk == o.disk }
+
+// Disk implements cluster.Disks.
+func (v *inventory) Disk(node string) *stack.Disk {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if node == v.self {
+		return v.own.disk
+	}
+	return v.others[node].disk
 }
 
 // Inventory implements loop.Inventory.
@@ -56,7 +90,10 @@ func (v *inventory) Changed() <-chan struct{} {
 func (v *inventory) set(have map[string]nodeInventory) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	same := maps.EqualFunc(v.others, have, func(a, b nodeInventory) bool { return a.version == b.version })
+	for node, s := range have {
+		have[node] = s.after(v.others[node])
+	}
+	same := maps.EqualFunc(v.others, have, nodeInventory.same)
 	v.others = have
 	v.notifyLocked(same)
 }
@@ -66,7 +103,8 @@ func (v *inventory) set(have map[string]nodeInventory) {
 func (v *inventory) setOwn(s nodeInventory) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	same := v.own.version == s.version
+	s = s.after(v.own)
+	same := v.own.same(s)
 	v.own = s
 	v.notifyLocked(same)
 }
@@ -126,6 +164,7 @@ func (v *inventory) soleHolders(up map[string]bool) map[string]string {
 
 // follow copies the inventories from the sessions while this manager leads.
 func (v *inventory) follow(ctx context.Context, s *dispatch.Server) error {
+	defer v.set(nil) // the next term must not mistake these for new reports
 	for {
 		changed := s.Changed()
 		have := map[string]nodeInventory{}

@@ -108,7 +108,7 @@ func (ms *membership) openManager(ctx context.Context) error {
 	cfg.DataDir, cfg.NodeID, cfg.Node = ms.n.cfg.DataDir, ms.node, ms.n.cfg.Facts
 	cfg.Stream, cfg.Join, cfg.Seal, cfg.SealKeys = ms.port.Raft(), ms.record() != nil, ms.n.ring, ms.n.ring.Export
 	cfg.Liveness, cfg.Ports = liveness{ms}, nodePorts{ms}
-	ms.inventory.self = ms.node
+	ms.inventory.self, cfg.Disks = ms.node, &ms.inventory
 	var m *cluster.Manager
 	var s *dispatch.Server
 	cfg.Inventory, cfg.Duties = &ms.inventory, []cluster.Duty{
@@ -308,14 +308,16 @@ func (ms *membership) describe() dispatch.Description {
 	ms.mu.Lock()
 	ms.facts = d.Node
 	ms.mu.Unlock()
+	if ms.n.cfg.Disk != nil {
+		d.Disk = ms.n.cfg.Disk()
+	}
 	if ms.n.cfg.Inventory != nil {
 		var err error
 		if d.Images, d.Volumes, err = ms.n.cfg.Inventory(); err != nil {
 			ms.log.Warn("inventory", "error", err)
-		} else {
-			ms.inventory.setOwn(inventoryOf(&d))
 		}
 	}
+	ms.inventory.setOwn(inventoryOf(&d))
 	return d
 }
 

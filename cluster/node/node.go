@@ -46,6 +46,8 @@ type Config struct {
 	// Inventory lists the local images (IDs, digests and names) and volumes, sorted. It
 	// is called again after Refresh.
 	Inventory func() (images, volumes []string, err error)
+	// Disk identifies the named volumes. It is called together with Inventory.
+	Disk func() *stack.Disk
 	// TakeImage fetches an image from other nodes.
 	TakeImage func(ctx context.Context, i cluster.StackImage) error
 	// Plain lists the IDs of the local standalone containers (those without a task) that

@@ -22,7 +22,9 @@ type Input struct {
 	// Bound tells whether the tasks of a service have to be on one certain node, as
 	// their data or files are there; nil: of none. Such a task is not moved when its node cannot start it.
 	Bound func(*stack.Service) bool
-	Stale []string // keys of networks that are to be replaced once no container uses them
+	// Stranded tells whether a task's node no longer has its data; nil: never. Such a task is evicted.
+	Stranded func(*stack.Task) bool
+	Stale    []string // keys of networks that are to be replaced once no container uses them
 	// Held says, by key, who is in stale networks beside the stack's own tasks.
 	Held map[string]string
 	Now  int64 // Unix nanoseconds

@@ -51,6 +51,8 @@ func (r *round) cause(s *service, t *stack.Task) cause {
 		return lost
 	case t.Pin == "" && (n.Availability == stack.Drain || r.in.Eligible != nil && !r.in.Eligible(s.Spec, n)):
 		return evicted
+	case r.in.Stranded != nil && r.in.Stranded(t):
+		return evicted
 	case !s.current(t):
 		return outdated
 	}

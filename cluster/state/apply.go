@@ -68,6 +68,9 @@ func (t *tx) applyMore(c Change) error {
 		return t.enter(c.Enter)
 	case c.Volume != nil:
 		t.volume(c.Volume)
+	case c.VolumeCopy != nil:
+		t.touch(Touched{Table: TableVolumeCopy, Key: c.VolumeCopy.Key().Name, Node: c.VolumeCopy.Node})
+		t.putCopy(t.edit, c.VolumeCopy)
 	case c.Secret != nil:
 		t.touch(Touched{Table: TableSecret, Key: c.Secret.Name, Stack: c.Secret.Stack})
 		t.secrets.put(t.edit, c.Secret)
@@ -242,6 +245,9 @@ func (t *tx) delete(k Key) {
 		t.fleet = t.index
 		t.nodes.remove(t.edit, k.Name)
 		t.forgetEndpoints(t.nodeEnds.list(k.Name))
+		for _, c := range t.nodeCopies.list(k.Name) {
+			t.delete(*c.Key())
+		}
 	case TableStack:
 		t.tables.stacks.remove(t.edit, k.Name)
 		t.forgetRevisions(k.Name)
@@ -255,6 +261,8 @@ func (t *tx) delete(k Key) {
 		t.removeNetwork(t.edit, k.Name)
 	case TableVolume:
 		t.volumes.remove(t.edit, k.Name)
+	case TableVolumeCopy:
+		t.removeCopy(t.edit, copyKey(k.Name))
 	case TableSecret:
 		t.secrets.remove(t.edit, k.Name)
 	case TableConfig:

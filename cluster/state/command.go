@@ -39,6 +39,8 @@ type Change struct {
 	Revision *Revision      `json:"revision,omitempty"`
 	Outcome  *OutcomeChange `json:"outcome,omitempty"`
 
+	VolumeCopy *VolumeCopy `json:"volumeCopy,omitempty"` // from format 3 on
+
 	Delete *Key `json:"delete,omitempty"`
 }
 
@@ -108,6 +110,8 @@ const (
 	TableEndpoint Table = "endpoint" // of containers without a task
 
 	TableRevision Table = "revision" // no Key deletes one: they go with their stack
+
+	TableVolumeCopy Table = "volumeCopy"
 )
 
 // ServiceKey is the key of a service.

@@ -34,6 +34,10 @@ func (t *tables) find(k Key) (what Touched, ok bool) {
 			what.Stack, what.Node = v.Stack, v.Node
 			return what, true
 		}
+	case TableVolumeCopy:
+		key := copyKey(k.Name)
+		what.Node = key.b
+		return what, t.copies.get(key) != nil
 	case TableEndpoint:
 		if e := t.endpoints.get(endpointKey(k.Name)); e != nil {
 			what.Node, what.Networks = e.Node, []string{e.Network}

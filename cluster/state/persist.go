@@ -51,6 +51,7 @@ func (s *Snapshot) Persist(w io.Writer) error {
 	write(&p, TableConfig, &t.configs.byName)
 	write(&p, TableEndpoint, &t.endpoints)
 	write(&p, TableRevision, &t.revisions)
+	write(&p, TableVolumeCopy, &t.copies)
 	p.encode(line{Table: tableEnd, Count: p.count})
 	if p.err == nil {
 		p.err = p.w.Flush()

@@ -80,6 +80,13 @@ type Volume struct {
 	Driver  string            `json:"driver,omitempty"`
 	Labels  map[string]string `json:"labels,omitempty"`
 	Created int64             `json:"created,omitempty"` // when it was bound, Unix nanoseconds
+
+	// From format 3 on.
+
+	ID         string   `json:"id,omitempty"`         // of the bound VolumeCopy; empty until its node reports it
+	Disk       string   `json:"disk,omitempty"`       // of the bound VolumeCopy
+	Lost       bool     `json:"lost,omitempty"`       // Node no longer has that copy, and nobody removed it
+	Superseded []string `json:"superseded,omitempty"` // IDs of the copies that restores have replaced
 }
 
 // Secret is the content of a secret, by its real name.

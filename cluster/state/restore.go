@@ -180,6 +180,8 @@ func newRecord(table Table) any {
 		return new(Network)
 	case TableVolume:
 		return new(Volume)
+	case TableVolumeCopy:
+		return new(VolumeCopy)
 	case TableSecret:
 		return new(Secret)
 	case TableConfig:
@@ -212,6 +214,8 @@ func (t *tables) load1(e *edit, r any) {
 		t.putNetwork(e, r)
 	case *Volume:
 		t.volumes.put(e, r)
+	case *VolumeCopy:
+		t.putCopy(e, r)
 	case *Secret:
 		t.secrets.put(e, r)
 	case *Config:

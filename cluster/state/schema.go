@@ -33,6 +33,9 @@ type tables struct {
 	endpoints   tree[pair, Endpoint] // by container, then network
 	networkEnds groups[string, pair, Endpoint]
 	nodeEnds    groups[string, pair, Endpoint]
+
+	copies     tree[pair, VolumeCopy] // by name, then node
+	nodeCopies groups[string, string, VolumeCopy]
 }
 
 // slotKey sorts the tasks of a service.
@@ -72,6 +75,9 @@ func newTables() tables {
 		endpoints:   tree[pair, Endpoint]{order: byPair(endpointOf)},
 		networkEnds: newEndpoints(func(e *Endpoint) (string, bool) { return e.Network, true }),
 		nodeEnds:    newEndpoints(func(e *Endpoint) (string, bool) { return e.Node, true }),
+
+		copies:     tree[pair, VolumeCopy]{order: byPair(func(c *VolumeCopy) pair { return pair{c.Name, c.Node} })},
+		nodeCopies: newNodeCopies(),
 	}
 }
 

@@ -78,7 +78,16 @@ func (n *node) inventory() (images, volumes []string, err error) {
 
 // reportInventory updates the leader when this node's images or volumes change.
 func (n *node) reportInventory(ctx context.Context) error {
-	return onEvents(ctx, n.bus, changesInventory, n.cluster.Refresh)
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return onEvents(ctx, n.bus, changesInventory, n.cluster.Refresh) })
+	for {
+		select {
+		case <-ctx.Done():
+			return g.Wait()
+		case <-n.volumes.FirstUse():
+			n.cluster.Refresh()
+		}
+	}
 }
 
 func changesInventory(e runtime.Event) bool { return e.Type == "image" || e.Type == "volume" }

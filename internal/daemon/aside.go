@@ -51,7 +51,7 @@ func (n *node) setAside(ctx context.Context) error {
 // setAsideOne renames one volume and reports whether to retry.
 func (n *node) setAsideOne(ctx context.Context, r dispatch.Restored, logged map[string]bool) (again bool) {
 	v, err := n.volumes.Inspect(ctx, r.Name)
-	if err != nil || v.Created.UnixNano() >= r.Time { // none, or one that was made here since
+	if err != nil || !outdated(v, r) {
 		return false
 	}
 	next := asideName(r.Name, time.Unix(0, r.Time))
@@ -76,6 +76,15 @@ func (n *node) setAsideOne(ctx context.Context, r dispatch.Restored, logged map[
 	}
 	logged[r.Name] = true
 	return true
+}
+
+// outdated reports whether v is the volume that the restore replaced. It compares the
+// clocks of two machines only if an older release left the ID unknown.
+func outdated(v volumes.Volume, r dispatch.Restored) bool {
+	if r.ID != "" {
+		return v.ID() == r.ID
+	}
+	return v.Created.UnixNano() < r.Time
 }
 
 // asideName is the new name of a volume that was restored elsewhere.

@@ -149,7 +149,7 @@ func (n *node) openCluster(ctx context.Context) (err error) {
 			Log: log, Subnets: subnets{pools: pools, avoid: n.links.Avoid}, Images: n.images, Resolver: n.images, Volumes: volumeNames{n.volumes}, Host: newHostCheck(),
 			DrainGrace: cluster.DefaultDrainGrace,
 		},
-		Agent: n.runAgent, Lease: filepath.Join(n.cfg.RunDir, "lease"), Drop: n.dropTasks, Inventory: n.inventory, TakeImage: n.takeImage, Ours: isContainerInterface,
+		Agent: n.runAgent, Lease: filepath.Join(n.cfg.RunDir, "lease"), Drop: n.dropTasks, Inventory: n.inventory, Disk: n.volumes.Disk, TakeImage: n.takeImage, Ours: isContainerInterface,
 		PortsTaken: func(list []stack.Port) []string { return portsTaken(n.ports, list) },
 		MTU:        n.links.MTUOf, Ranges: n.links.Avoid, Addrs: n.links.Addrs, Problems: n.problems,
 		Plain: func() []string { return n.network.Plain() }, Statuses: n.taskStatuses,

@@ -1,0 +1,37 @@
+package loop
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/dhow-project/dhow/cluster/state"
+	"github.com/dhow-project/dhow/stack"
+)
+
+func TestANewVolumeWaitsUntilAllLiveNodesHaveReported(t *testing.T) {
+	w := newWorld(t, 3)
+	w.quiet = true
+	w.stack("shop", stack.Service{Name: "db", Replicas: 1, Container: mounts("new")}, stack.Service{Name: "web", Replicas: 1})
+	w.settle()
+	if db := w.store.Snapshot().ServiceTasks("shop", "db")[0]; w.placed("shop") != 1 || !strings.Contains(db.Status.Message, "waits for n1") {
+		t.Fatalf("%d tasks are placed; db says %q", w.placed("shop"), db.Status.Message)
+	}
+	w.quiet = false
+	w.make("shop_new")
+	w.now = w.now.Add(time.Second)
+	w.settle()
+	if db := w.store.Snapshot().ServiceTasks("shop", "db")[0]; db.Node != "n1" {
+		t.Errorf("db is on %q: %s", db.Node, db.Status.Message)
+	}
+}
+
+func TestANewLeaderKnowsTheVolumesOfANodeThatIsDown(t *testing.T) {
+	w := newWorld(t, 3)
+	w.put(state.Change{Node: &stack.Node{ID: "n2", Down: true}}, state.Change{VolumeCopy: &state.VolumeCopy{Name: "shop_new", Node: "n2"}})
+	w.stack("shop", stack.Service{Name: "db", Replicas: 1, Container: mounts("new")})
+	w.settle()
+	if db := w.store.Snapshot().Tasks("shop")[0]; db.Node != "" || !strings.Contains(db.Status.Message, "start n2") {
+		t.Errorf("db is on %q: %s", db.Node, db.Status.Message)
+	}
+}
