@@ -36,7 +36,8 @@ A network that other stacks or containers use stays, and a line says who; it goe
 those stacks.
 
 Volumes stay: -v removes those that the stack declares and the anonymous ones of its containers,
-never external ones or those that others use.`,
+never external ones or those that others use. If another node has a volume of the same name that the
+stack did not use, -v asks on a terminal and otherwise keeps it.`,
 		Example: `  dhow down
   dhow down -v              and delete its volumes
   dhow -p shop down         without the file at hand`,
@@ -200,22 +201,34 @@ func (a *app) removeLeftNetworks(ctx context.Context, c *client.Client, name str
 
 // removeVolumes removes the volumes that a stack declares, except external ones.
 func (a *app) removeVolumes(ctx context.Context, c *client.Client, st api.StackStatus) error {
+	var perNode, single []string
+	for _, svc := range st.Stack.Services {
+		perNode = append(perNode, st.Stack.PerNodeVolumes(&svc)...)
+	}
 	var errs []error
 	for _, key := range slices.Sorted(maps.Keys(st.Stack.Volumes)) {
+		var err error
 		v := st.Stack.Volumes[key]
-		if v.External {
+		switch {
+		case v.External:
 			continue
+		case !v.OneNode() || slices.Contains(perNode, v.Name):
+			err = c.RemoveVolumeEverywhere(ctx, v.Name)
+		default:
+			if err = c.RemoveUsedVolume(ctx, v.Name); err == nil || client.IsNotFound(err) {
+				single = append(single, v.Name)
+			}
 		}
-		switch err := c.RemoveVolumeEverywhere(ctx, v.Name); {
+		switch {
 		case err == nil:
 			say(a.err, "removed volume %v\n", v.Name)
-		case client.IsConflict(err): // somebody else's containers use it
+		case client.IsConflict(err): // other containers use it, or its node is down
 			say(a.err, "note: volume %s stays: %s\n", v.Name, message(err))
 		case !client.IsNotFound(err):
 			errs = append(errs, err)
 		}
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, a.offerUnusedCopies(ctx, c, single))...)
 }
 
 // removeLeftVolumes handles `down -v` after `down`. Only the file still lists the volumes then.

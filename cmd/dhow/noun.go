@@ -25,7 +25,8 @@ type nounList[Item, Row any] struct {
 	row     func(Item) Row
 	columns []table.Column[Row]
 	node    func(Row) string // the node of an item, "" where there is but one; may be nil
-	note    func(Row) string // a last column, shown when some item has one; may be nil
+
+	optional []table.Column[Row] // last columns, each shown when some item has a value
 }
 
 func nounLsCmd[Item, Row any](a *app, n nounList[Item, Row]) *cobra.Command {
@@ -55,8 +56,10 @@ func nounLsCmd[Item, Row any](a *app, n nounList[Item, Row]) *cobra.Command {
 			if n.node != nil && slices.ContainsFunc(rows, func(r Row) bool { return n.node(r) != "" }) {
 				columns = slices.Insert(slices.Clone(columns), 1, table.Column[Row]{Head: "NODE", Value: n.node})
 			}
-			if n.note != nil && slices.ContainsFunc(rows, func(r Row) bool { return n.note(r) != "" }) {
-				columns = append(slices.Clone(columns), table.Column[Row]{Head: "NOTE", Value: n.note, Min: 20})
+			for _, column := range n.optional {
+				if slices.ContainsFunc(rows, func(r Row) bool { return column.Value(r) != "" }) {
+					columns = append(slices.Clone(columns), column)
+				}
 			}
 			return table.Print(a.out, a.fit(o), rows, columns)
 		},
@@ -187,6 +190,8 @@ func (a *app) printPrune(what string, names []string, space uint64) error {
 	return err
 }
 
+var errDeclined = errors.New("nothing was removed")
+
 // confirm asks on a terminal; without one the user must say --force.
 func (a *app) confirm(ctx context.Context, what string) error {
 	if _, tty := terminal(a.in); !tty {
@@ -201,7 +206,7 @@ func (a *app) confirm(ctx context.Context, what string) error {
 		return err
 	}
 	if strings.ToLower(answer) != "y" && strings.ToLower(answer) != "yes" {
-		return errors.New("nothing was removed")
+		return errDeclined
 	}
 	return nil
 }

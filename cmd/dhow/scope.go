@@ -36,7 +36,7 @@ var scopes = map[string]scope{
 
 	"config": scopeFiles, "config create": scopeCluster, "config ls": scopeCluster, "config rm": scopeCluster,
 
-	"volume": scopeHolder, "volume ls": scopeCluster, "volume prune": scopeNode, "volume backups": scopeNode, "volume verify": scopeNode,
+	"volume": scopeHolder, "volume ls": scopeCluster, "volume adopt": scopeCluster, "volume prune": scopeNode, "volume backups": scopeNode, "volume verify": scopeNode,
 	"volume create": {"this node, or --node", "Acts on this node, or on the one that --node names."},
 
 	"system": scopeNode, "system prune": scopeCluster,

@@ -22,7 +22,7 @@ import (
 func volumeCmd(a *app) *cobra.Command {
 	c := group("volume", "Volumes: list, inspect, remove, back up, restore",
 		"  dhow volume ls\n  dhow volume backup shop_db --to /backups\n  dhow volume restore --from /backups shop_db",
-		volumeLsCmd(a), volumeInspectCmd(a), volumeCreateCmd(a), volumeRmCmd(a), volumePruneCmd(a))
+		volumeLsCmd(a), volumeInspectCmd(a), volumeCreateCmd(a), volumeRmCmd(a), volumeAdoptCmd(a), volumePruneCmd(a))
 	c.AddCommand(backupCmds(a)...)
 	return c
 }
@@ -32,13 +32,20 @@ type volumeRow struct {
 	Driver, Labels, Mountpoint, Name, Scope string
 
 	Node string // hostname; "" for one node alone
-	Note string // why it is there, when nobody made it
+	Note string // why it is there, when nobody made it, or which copy it is
+
+	Size, LastUsed string `json:",omitempty"` // only of duplicates
 }
 
-// nodeVolume is a volume and its node's hostname.
+// nodeVolume is a volume and its node.
 type nodeVolume struct {
 	volume.Volume
-	node string
+	node, nodeID   string // host name and ID; empty for one node alone
+	sharedHostname bool   // another node has that host name
+
+	duplicate bool             // it competes with another volume of its name
+	known     api.VolumeCopy   // zero unless the managers were asked
+	usage     *api.VolumeUsage // nil unless it was measured
 }
 
 // volumesOfAll lists the volumes of all nodes. Those that do not answer are left out, with a line that says so.
@@ -46,6 +53,10 @@ func (a *app) volumesOfAll(c *client.Client, ctx context.Context, f client.Filte
 	peers, err := c.Peers(ctx)
 	if err != nil || len(peers) < 2 { // a daemon without a part in clusters, or alone
 		peers = []api.Peer{{Self: true}}
+	}
+	named := map[string]int{}
+	for _, p := range peers {
+		named[p.Hostname]++
 	}
 	var mu sync.Mutex
 	var all []nodeVolume
@@ -61,16 +72,20 @@ func (a *app) volumesOfAll(c *client.Client, ctx context.Context, f client.Filte
 			mu.Lock()
 			defer mu.Unlock()
 			for _, v := range list {
-				all = append(all, nodeVolume{v, p.Hostname})
+				all = append(all, nodeVolume{Volume: v, node: p.Hostname, nodeID: p.ID, sharedHostname: named[p.Hostname] > 1})
 			}
 			return err
 		})
 	}
 	err = g.Wait()
-	slices.SortFunc(all, func(x, y nodeVolume) int {
-		return cmp.Or(strings.Compare(x.Name, y.Name), strings.Compare(x.node, y.node))
-	})
+	sortVolumes(all)
 	return all, err
+}
+
+func sortVolumes(all []nodeVolume) {
+	slices.SortFunc(all, func(x, y nodeVolume) int {
+		return cmp.Or(strings.Compare(x.Name, y.Name), strings.Compare(x.node, y.node), strings.Compare(x.nodeID, y.nodeID))
+	})
 }
 
 func volumesFrom(ctx context.Context, c *client.Client, p api.Peer, f client.Filters) ([]volume.Volume, error) {
@@ -82,12 +97,19 @@ func volumesFrom(ctx context.Context, c *client.Client, p api.Peer, f client.Fil
 
 func volumeLsCmd(a *app) *cobra.Command {
 	return nounLsCmd(a, nounList[nodeVolume, volumeRow]{
-		noun: "volume", filters: "dangling, driver, label, name", ofStack: "label=" + follow.LabelStack + "=shop", list: a.volumesOfAll,
+		noun: "volume", filters: "dangling, driver, label, name", ofStack: "label=" + follow.LabelStack + "=shop", list: a.volumesCompared,
 		row: func(v nodeVolume) volumeRow {
-			return volumeRow{Driver: v.Driver, Labels: labelList(v.Labels), Mountpoint: v.Mountpoint, Name: v.Name, Scope: v.Scope, Node: v.node, Note: noteOf(v.Volume)}
+			return volumeRow{
+				Driver: v.Driver, Labels: labelList(v.Labels), Mountpoint: v.Mountpoint, Name: v.Name, Scope: v.Scope, Node: v.node,
+				Note: cmp.Or(noteOf(v.Volume), v.copyNote()), Size: v.size(), LastUsed: v.lastUsed(),
+			}
 		},
 		node: func(r volumeRow) string { return r.Node },
-		note: func(r volumeRow) string { return r.Note },
+		optional: []table.Column[volumeRow]{
+			{Head: "SIZE", Value: func(r volumeRow) string { return r.Size }},
+			{Head: "LAST USED", Value: func(r volumeRow) string { return r.LastUsed }},
+			{Head: "NOTE", Value: func(r volumeRow) string { return r.Note }, Min: 20},
+		},
 		columns: []table.Column[volumeRow]{
 			{Head: "NAME", Value: func(r volumeRow) string { return r.Name }, Min: 24},
 			{Head: "DRIVER", Value: func(r volumeRow) string { return r.Driver }},
