@@ -74,7 +74,7 @@ func (p *Port) dialPeer(ctx context.Context, node, proto string) (*Conn, error) 
 
 // dialAt connects to a node at one address.
 func (p *Port) dialAt(ctx context.Context, node, proto, addr string) (*Conn, error) {
-	d := net.Dialer{KeepAliveConfig: keepAlive}
+	d := net.Dialer{KeepAliveConfig: keepAlive, Control: segmentLimit(ctx, proto)}
 	raw, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
