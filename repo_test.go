@@ -122,6 +122,7 @@ var layers = []struct {
 	{[]string{"cluster/allocate", "cluster/vault"}, []string{"stack", "runtime", "cluster/state", "cluster/view", "cluster/seal"}, "they return changes; the caller stores them"},
 	{[]string{"cluster/deploy"}, []string{"stack", "stack/plan", "runtime", "cluster/state", "cluster/schedule", "cluster/view", "cluster/allocate", "cluster/vault"}, "reaches consensus and other nodes through interfaces that it declares"},
 	{[]string{"cluster/binding"}, []string{"stack", "cluster/state"}, "a pure subject"},
+	{[]string{"cluster/probe"}, nil, "a subject declares the interfaces it needs"},
 	{[]string{"cluster/loop"}, []string{"stack", "cluster/binding", "cluster/state", "cluster/schedule", "cluster/reconcile", "cluster/address"}, "wires the pure subjects, and is as pure itself"},
 	{[]string{"cluster/consensus", "cluster/dispatch", "cluster/gossip"}, []string{"stack", "cluster/state", "internal/durable"}, "adapters never import each other"},
 	{[]string{"cluster/identity", "cluster/seal"}, []string{"stack", "runtime", "internal/durable"}, "certificates and keys of one node: no network, no state"},

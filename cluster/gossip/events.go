@@ -195,11 +195,14 @@ func (d delegate) NodeMeta(limit int) []byte {
 	return data
 }
 
-// NotifyMsg receives a leave message. Leave sends it to each node directly, because
-// a broadcast may arrive after the news that the node is gone.
+// NotifyMsg receives a probe or a leave message. Leave sends that to each node directly,
+// because a broadcast may arrive after the news that the node is gone.
 func (d delegate) NotifyMsg(b []byte) {
 	if node, ok := strings.CutPrefix(string(b), leavePrefix); ok {
 		d.g.table.markLeft(node)
+	}
+	if payload, ok := strings.CutPrefix(string(b), probePrefix); ok {
+		d.g.probes.add([]byte(payload))
 	}
 }
 

@@ -60,6 +60,8 @@ type Gossip struct {
 	ring  *memberlist.Keyring
 	table *memberTable
 
+	probes probeQueue
+
 	diverged chan string   // addresses of nodes whose member list differs
 	seeded   chan struct{} // Know was given addresses that are new
 

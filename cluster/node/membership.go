@@ -28,6 +28,7 @@ type membership struct {
 	cluster   string // ID
 	clone     bool   // this machine was refused when the membership opened
 	port      *port.Port
+	probes    *probes
 	inventory inventory    // covers all nodes while this one leads
 	fetches   imageFetches // image copies that the leader has requested
 
@@ -71,6 +72,7 @@ func (n *Node) openMembership(ctx context.Context, m *memberRecord) (_ *membersh
 	}
 	ms.clone = ms.standing() == refused
 	ms.port = port.New(port.Config{Node: ms.node, Identity: n.id, Resolver: ms, Authorize: ms.authorize, Log: n.log.With("part", "port")})
+	ms.probes = newProbes(ms)
 	ms.port.HandleHTTP(ms.handler())
 	inert := m != nil && m.Leaving || ms.clone // only the cleanup remains
 	if (m == nil || m.Role == stack.RoleManager) && !inert {
@@ -245,6 +247,7 @@ func (ms *membership) startMemberLoops() {
 	ms.group.Go(func() error { return ms.maintainListener(ms.ctx) })
 	ms.group.Go(func() error { return ms.detectRemoval(ms.ctx) })
 	ms.group.Go(ms.once(ms.ctx, standing.mayConnect, ms.runGossip))
+	ms.group.Go(ms.once(ms.ctx, standing.mayConnect, ms.probes.run))
 	ms.group.Go(func() error { return ms.guardIdentity(ms.ctx) })
 	ms.group.Go(func() error { return ms.renewCertificates(ms.ctx) })
 	ms.group.Go(func() error { return ms.followView(ms.ctx) })

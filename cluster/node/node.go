@@ -67,6 +67,8 @@ type Config struct {
 	Addrs func() ([]netip.Addr, error)
 	// Problems lists host settings that block container traffic. It may be nil.
 	Problems func() []string
+	// Tunnel lets the node probe the VXLAN port. It may be nil.
+	Tunnel Tunnel
 	// Ours reports whether an interface belongs to a container network. It may be nil.
 	Ours func(name string) bool
 }

@@ -76,6 +76,7 @@ func (ms *membership) handler() http.Handler {
 	ms.handleAttachments(mux)
 	handleStartOrder(mux, ms)
 	mux.HandleFunc("POST "+portsPath, ms.handlePorts)
+	mux.Handle("POST "+probePath, ms.probes)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		ms.n.mu.Lock()
 		h := ms.n.handler

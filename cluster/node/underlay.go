@@ -53,9 +53,7 @@ func (ms *membership) fillUnderlay(n *stack.Node, m *memberRecord) {
 	if m != nil {
 		n.DataAddr = ms.dataAddr(m)
 	}
-	if a, err := netip.ParseAddr(n.DataAddr); err == nil && ms.n.cfg.MTU != nil {
-		n.MTU = ms.n.cfg.MTU(a)
-	}
+	n.MTU = ms.linkMTU(n.DataAddr)
 	if ms.n.cfg.Ranges != nil {
 		list, err := ms.n.cfg.Ranges()
 		if err != nil {
@@ -64,6 +62,15 @@ func (ms *membership) fillUnderlay(n *stack.Node, m *memberRecord) {
 		n.Ranges = widestRanges(list)
 	}
 	n.Addrs = ms.ownAddrs()
+}
+
+// linkMTU returns the MTU of the link that has addr, or 0 if it is not known.
+func (ms *membership) linkMTU(addr string) int {
+	a, err := netip.ParseAddr(addr)
+	if err != nil || ms.n.cfg.MTU == nil {
+		return 0
+	}
+	return ms.n.cfg.MTU(a)
 }
 
 // ownAddrs returns the host's addresses, sorted. After a read error the list is

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"sync"
 	"time"
@@ -145,7 +146,9 @@ func (p *Port) receive(l *listener, raw net.Conn) {
 	<-p.slots
 	if err != nil {
 		raw.Close()
-		p.log.Debug("connection refused", "from", raw.RemoteAddr(), "error", err)
+		if !errors.Is(err, io.EOF) { // probes connect and close all the time
+			p.log.Debug("connection refused", "from", raw.RemoteAddr(), "error", err)
+		}
 		return
 	}
 	if err := p.routeOf(c.proto).deliver(c, p.cfg.HandshakeTimeout); err != nil {

@@ -10,6 +10,8 @@ import (
 	"github.com/dhow-project/dhow/cluster/dispatch"
 	member "github.com/dhow-project/dhow/cluster/node"
 	"github.com/dhow-project/dhow/overlaynet"
+	"github.com/dhow-project/dhow/overlaynet/lb"
+	"github.com/dhow-project/dhow/overlaynet/link"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -35,7 +37,7 @@ func (s source) Leave(ctx context.Context, id, network string) error {
 }
 
 // vxlanPort is the IANA port for VXLAN.
-const vxlanPort = 4789
+const vxlanPort = member.DefaultDataPathPort
 
 // The overhead of VXLAN in bytes: Ethernet, VXLAN, UDP, and IPv4 or IPv6.
 const (
@@ -119,4 +121,16 @@ func (n *node) watchHostLinks(ctx context.Context) error {
 		case <-time.After(watchAgain):
 		}
 	}
+}
+
+// tunnel implements member.Tunnel.
+type tunnel struct {
+	*link.Probes
+	rules *lb.Rules
+}
+
+// Ready also asks dhow's own packet filter, which drops a new node's packets until it
+// has caught up with the view.
+func (t tunnel) Ready(local netip.AddrPort, peer netip.Addr) bool {
+	return local.Addr().Is4() == peer.Is4() && t.rules.Admits(peer) && t.Listen(local) == nil
 }

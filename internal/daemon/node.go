@@ -40,6 +40,7 @@ type node struct {
 	images  *image.Store
 	volumes *volumes.Manager
 	links   *link.Links
+	rules   *lb.Rules
 	cluster *member.Node
 	ports   *lb.Ports
 	network *overlaynet.Manager
@@ -131,7 +132,9 @@ func (n *node) openCluster(ctx context.Context) (err error) {
 	if n.links, err = link.New(link.Config{RunDir: n.cfg.RunDir, Log: n.cfg.Log.With("part", "link")}); err != nil {
 		return err
 	}
-	n.closers = append(n.closers, n.links.Close)
+	n.rules = lb.New(lb.Config{RunDir: n.cfg.RunDir, Log: n.cfg.Log.With("part", "network")})
+	probes := link.NewProbes(n.links)
+	n.closers = append(n.closers, n.links.Close, probes.Close)
 	self, err := thisNode()
 	if err != nil {
 		return err
@@ -152,7 +155,7 @@ func (n *node) openCluster(ctx context.Context) (err error) {
 		Agent: n.runAgent, Lease: filepath.Join(n.cfg.RunDir, "lease"), Drop: n.dropTasks, Inventory: n.inventory, Disk: n.volumes.Disk, TakeImage: n.takeImage, Ours: isContainerInterface,
 		PortsTaken: func(list []stack.Port) []string { return portsTaken(n.ports, list) },
 		MTU:        n.links.MTUOf, Ranges: n.links.Avoid, Addrs: n.links.Addrs, Problems: n.problems,
-		Plain: func() []string { return n.network.Plain() }, Statuses: n.taskStatuses,
+		Plain: func() []string { return n.network.Plain() }, Statuses: n.taskStatuses, Tunnel: tunnel{probes, n.rules},
 	})
 	if err == nil {
 		n.closers = append(n.closers, n.cluster.Close)
@@ -213,7 +216,7 @@ func (n *node) openNetwork(context.Context) error {
 	n.closers = append(n.closers, names.Close)
 	n.network = overlaynet.New(overlaynet.Options{
 		RunDir: n.cfg.RunDir, Log: log, Source: source{n.cluster}, Links: n.links, Names: names,
-		Rules: lb.New(lb.Config{RunDir: n.cfg.RunDir, Log: log}), Ports: n.ports,
+		Rules: n.rules, Ports: n.ports,
 	})
 	return nil
 }

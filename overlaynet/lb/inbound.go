@@ -76,3 +76,10 @@ func (b *batch) tunnelChains() []fixedChain {
 		),
 	}
 }
+
+// Admits reports whether the applied rules name addr as a sender of tunnel traffic.
+func (r *Rules) Admits(addr netip.Addr) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.model.inbound.Peers[addr]
+}
