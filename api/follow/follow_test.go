@@ -159,7 +159,7 @@ func TestLongLinesArriveInBoundedPieces(t *testing.T) {
 	long := strings.Repeat("x", 10*MaxLine)
 	var lines []string
 	var last Line
-	s := &splitter{emit: func(l Line) error {
+	s := &splitter{order: &lineOrder{}, emit: func(l Line) error {
 		if !l.Continued {
 			lines = append(lines, "")
 		}
@@ -179,4 +179,17 @@ func TestLongLinesArriveInBoundedPieces(t *testing.T) {
 	if err := s.flush(); err != nil || !last.Final || !slices.Equal(lines, want) {
 		t.Errorf("final %v, lines %.20q: %v", last.Final, lines, err)
 	}
+}
+
+func TestLogsFollowANodeWhoseClockIsBehind(t *testing.T) {
+	d := newFakeDaemon()
+	writeLate := func(text string) {
+		d.edit("b", func(n *fakeNode) { n.records = append(n.records, record{time.Now().Add(-time.Hour), text}) })
+	}
+	writeLate("b1")
+	d.write("a2")
+	expect := startLogs(t, d, LogOptions{Follow: true})
+	expect("b1", "a2")
+	writeLate("b3")
+	expect("b3")
 }

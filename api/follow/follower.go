@@ -43,18 +43,17 @@ var errStopped = errors.New("nothing runs")
 // followLogs delivers the past output of list in order, and then live output.
 func (c *Cluster) followLogs(ctx context.Context, list []Container, opt LogOptions, each func(Line) error) error {
 	now, req := wallclock.Now(), opt.request()
-	if len(list) > 1 && opt.Until.IsZero() && !opt.Since.After(now) {
-		past := req
-		past.Until = now
-		if err := c.mergeLogs(ctx, list, past, each); err != nil {
+	next := slices.Repeat([]runtime.LogOptions{req}, len(list))
+	if len(list) > 1 && opt.Until.IsZero() && req.Tail != 0 {
+		var err error
+		if next, err = c.mergeLogs(ctx, list, req, each); err != nil {
 			return err
 		}
-		req = after(req, now)
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	f := &follower{cluster: c, opt: opt, started: now, group: g, cursors: map[string]*cursor{}, each: each}
-	for _, ct := range list {
-		f.add(ctx, ct, req, time.Time{})
+	for i, ct := range list {
+		f.add(ctx, ct, next[i], time.Time{})
 	}
 	g.Go(func() error {
 		err := c.daemon.WatchStack(ctx, opt.Stack, func(st api.StackStatus) error { return f.update(ctx, st) })

@@ -53,7 +53,7 @@ func (c *Cluster) Logs(ctx context.Context, opt LogOptions, each func(Line) erro
 	if opt.Follow {
 		err = c.followLogs(ctx, list, opt, each)
 	} else {
-		err = c.mergeLogs(ctx, list, opt.request(), each)
+		_, err = c.mergeLogs(ctx, list, opt.request(), each)
 	}
 	return cmp.Or(ctx.Err(), err)
 }

@@ -17,22 +17,29 @@ const readAhead = 64
 
 // mergeLogs delivers the past output of containers in the order of its
 // timestamps. Each log is already sorted, so memory does not grow with its length.
-func (c *Cluster) mergeLogs(ctx context.Context, list []Container, req runtime.LogOptions, each func(Line) error) error {
-	req.Follow = false
+// It returns, for each container, the request that continues its log.
+func (c *Cluster) mergeLogs(ctx context.Context, list []Container, req runtime.LogOptions, each func(Line) error) ([]runtime.LogOptions, error) {
+	next := make([]runtime.LogOptions, len(list))
 	g, ctx := errgroup.WithContext(ctx)
 	sources := make([]chan Line, len(list))
 	for i := range list {
 		sources[i] = make(chan Line, readAhead)
-		g.Go(func() error { return c.sendLog(ctx, &list[i], req, sources[i]) })
+		g.Go(func() (err error) {
+			next[i], err = c.sendLog(ctx, &list[i], req, sources[i])
+			return err
+		})
 	}
 	g.Go(func() error { return merge(sources, each) })
-	return g.Wait()
+	return next, g.Wait()
 }
 
-// sendLog sends copies of a container's lines and closes the channel.
-func (c *Cluster) sendLog(ctx context.Context, ct *Container, req runtime.LogOptions, to chan<- Line) error {
+// sendLog sends copies of a container's past lines and closes the channel. It returns
+// the request for the lines after them.
+func (c *Cluster) sendLog(ctx context.Context, ct *Container, req runtime.LogOptions, to chan<- Line) (runtime.LogOptions, error) {
 	defer close(to)
-	_, err := c.readLog(ctx, ct, req, func(l Line) error {
+	past := req
+	past.Follow = false
+	latest, err := c.readLog(ctx, ct, past, func(l Line) error {
 		both := slices.Concat(l.Stamp, l.Text)
 		l.Stamp, l.Text = both[:len(l.Stamp)], both[len(l.Stamp):]
 		select {
@@ -42,10 +49,16 @@ func (c *Cluster) sendLog(ctx context.Context, ct *Container, req runtime.LogOpt
 			return ctx.Err()
 		}
 	})
-	if client.IsNotFound(err) || c.Lost(*ct, err) {
-		return nil // the container was removed, or its node is missing
+	switch {
+	case !latest.IsZero():
+		req = after(req, latest)
+	case err == nil && req.Tail > 0: // there was nothing to skip
+		req.Tail = -1
 	}
-	return err
+	if client.IsNotFound(err) || c.Lost(*ct, err) {
+		return req, nil // the container was removed, or its node is missing
+	}
+	return req, err
 }
 
 // merge calls each with the lines of all sources, earliest first, until all are closed.

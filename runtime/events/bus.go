@@ -96,13 +96,21 @@ func (b *Bus) rememberLocked(e runtime.Event) {
 	b.next = (b.next + 1) % History
 }
 
+// pastLocked selects remembered events. A reader resumes with the time of its last
+// event plus a nanosecond. All events after that one are new, whatever their time: the
+// clock may have been set back.
 func (b *Bus) pastLocked(since, until time.Time) []runtime.Event {
 	if since.IsZero() {
 		return nil
 	}
 	var out []runtime.Event
+	resume := since.Add(-time.Nanosecond)
 	for i := range b.ring {
 		e := b.ring[(b.next+i)%len(b.ring)]
+		if e.Time.Equal(resume) {
+			out, since = nil, time.Time{}
+			continue
+		}
 		if e.Time.Before(since) || (!until.IsZero() && e.Time.After(until)) {
 			continue
 		}

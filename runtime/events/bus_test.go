@@ -76,3 +76,17 @@ func TestSlowSubscriberIsDropped(t *testing.T) {
 		t.Fatal("the slow subscriber is still known")
 	}
 }
+
+func TestResumeAfterTheClockWasSetBack(t *testing.T) {
+	var b Bus
+	for i, at := range []int64{900, 500, 100} {
+		b.Publish(runtime.Event{ID: "abc"[i : i+1], Time: time.Unix(at, 0)})
+	}
+	got := ""
+	for e := range b.Subscribe(t.Context(), time.Unix(500, 1), time.Unix(1000, 0)) {
+		got += e.ID
+	}
+	if got != "c" {
+		t.Errorf("events after b: %q", got)
+	}
+}

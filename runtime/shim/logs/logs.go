@@ -1,6 +1,7 @@
 package logs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -31,26 +32,29 @@ func Read(ctx context.Context, path string, o runtime.LogOptions, emit func(runt
 func Follow(ctx context.Context, path string, o runtime.LogOptions, stop <-chan struct{}, emit func(runtime.LogEntry) error) error {
 	r := &reader{path: path, opt: o, emit: emit}
 	defer r.close()
-	if !o.Follow {
-		return r.readAll(ctx)
-	}
-	if !o.Until.IsZero() {
-		until, cancel := context.WithDeadline(ctx, wallclock.Monotonic(o.Until))
+	switch left := wallclock.Until(o.Until); {
+	case o.Follow && o.Until.IsZero():
+		return r.follow(ctx, stop)
+	case o.Follow && left > 0:
+		ended, cancel := context.WithTimeout(ctx, left)
 		defer cancel()
-		err := r.follow(until, stop)
-		if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
-			return nil
-		}
-		return err
+		go func() {
+			select {
+			case <-stop:
+				cancel()
+			case <-ended.Done():
+			}
+		}()
+		return cmp.Or(r.follow(ctx, ended.Done()), ctx.Err())
 	}
-	return r.follow(ctx, stop)
+	return r.readAll(ctx)
 }
 
 // ReadUntil reads everything up to a position of record.Writer.Position.
 func ReadUntil(path string, inode uint64, offset int64, emit func(runtime.LogEntry) error) error {
 	r := &reader{path: path, opt: runtime.LogOptions{Stdout: true, Stderr: true, Tail: -1}, emit: emit}
 	defer r.close()
-	if err := r.open(); err != nil {
+	if err := r.open(context.Background()); err != nil {
 		return err
 	}
 	for i, f := range r.files {

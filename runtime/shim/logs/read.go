@@ -19,6 +19,7 @@ type reader struct {
 	files []*os.File // still to be read, oldest first
 	start int64      // where to begin in the first of them
 	cur   *scanner   // of the file being read
+	end   int64      // size of the last file when readAll reached it; 0 before
 	last  time.Time  // of the last record seen
 }
 
@@ -36,9 +37,15 @@ func (r *reader) close() {
 }
 
 // open opens the files and finds where to begin.
-func (r *reader) open() (err error) {
-	if r.files, err = openAll(r.path); err != nil || r.opt.Tail < 0 {
+func (r *reader) open(ctx context.Context) (err error) {
+	if r.files, err = openAll(r.path); err != nil {
 		return err
+	}
+	if r.opt.Tail < 0 {
+		if r.opt.Since.IsZero() {
+			return nil
+		}
+		return r.seek(ctx)
 	}
 	want := lineCounter{left: r.opt.Tail, stdout: r.opt.Stdout, stderr: r.opt.Stderr}
 	for i := len(r.files) - 1; i >= 0; i-- {
@@ -58,15 +65,19 @@ func (r *reader) open() (err error) {
 // readAll reads to the end as it is now.
 func (r *reader) readAll(ctx context.Context) error {
 	if r.files == nil {
-		if err := r.open(); err != nil {
+		if err := r.open(ctx); err != nil {
 			return err
 		}
 	}
 	for r.next() {
 		if len(r.files) == 0 {
-			r.cur.limit = r.limit
+			info, err := r.cur.file.Stat()
+			if err != nil {
+				return err
+			}
+			r.cur.limit, r.end = r.limit, max(info.Size(), 1)
 		}
-		if err := r.drain(ctx); err != nil {
+		if err := r.drain(ctx); err != nil || r.atEnd() {
 			return err
 		}
 		if err := r.finish(ctx, len(r.files) == 0); err != nil {
@@ -75,6 +86,9 @@ func (r *reader) readAll(ctx context.Context) error {
 	}
 	return nil
 }
+
+// atEnd keeps readAll from chasing a container that writes faster than its log is read.
+func (r *reader) atEnd() bool { return r.end > 0 && r.cur.offset() >= r.end && r.cur.bad == 0 }
 
 // next makes the next file the current one.
 func (r *reader) next() bool {
@@ -107,7 +121,7 @@ func (r *reader) drain(ctx context.Context) error {
 		if !ok {
 			return nil
 		}
-		if err := r.record(rec); err != nil {
+		if err := r.record(rec); err != nil || r.atEnd() {
 			return err
 		}
 	}
@@ -125,7 +139,7 @@ func (r *reader) finish(ctx context.Context, live bool) error {
 			return ctx.Err()
 		case <-time.After(time.Millisecond):
 		}
-		if err := r.drain(ctx); err != nil {
+		if err := r.drain(ctx); err != nil || r.atEnd() {
 			return err
 		}
 	}

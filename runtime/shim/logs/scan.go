@@ -128,3 +128,6 @@ func (s *scanner) drop() int64 {
 	s.bad, s.begin = 0, len(s.buf)
 	return n
 }
+
+// offset is the position in the file after the last record.
+func (s *scanner) offset() int64 { return s.pos - int64(s.rest()) }

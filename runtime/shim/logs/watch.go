@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/dhow-project/dhow/internal/wallclock"
 )
 
 // pollEvery is how often a log is looked at when there is no inotify instance left
@@ -90,13 +92,17 @@ func (r *reader) follow(ctx context.Context, stop <-chan struct{}) error {
 	}()
 	defer func() { close(gone); <-watching }()
 
-	if err := r.open(); err != nil {
+	if err := r.open(ctx); err != nil {
 		return err
 	}
 	for {
 		stopped := closed(stop) // before the reading: what is there now must come
+		begun := wallclock.Now().After(r.opt.Since)
 		if err := r.catchUp(ctx); err != nil {
 			return err
+		}
+		if begun { // what is written from now on is new, even if the clock is set back
+			r.opt.Since = time.Time{}
 		}
 		if stopped {
 			if r.cur == nil {
