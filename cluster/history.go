@@ -20,9 +20,8 @@ const (
 // followHistory stores the outcome of revisions that completed or were rolled back.
 func (m *Manager) followHistory(ctx context.Context) error {
 	for {
-		changed, began := m.store.Changed(), time.Now()
-		ended, again := view.Outcomes(m.store.Snapshot(), wallclock.Now())
-		again = wallclock.Monotonic(again)
+		changed, began, now := m.store.Changed(), time.Now(), wallclock.Read()
+		ended, again := view.Outcomes(m.store.Snapshot(), now.Time)
 		changes := make([]state.Change, len(ended))
 		for i := range ended {
 			changes[i].Outcome = &ended[i]
@@ -31,7 +30,7 @@ func (m *Manager) followHistory(ctx context.Context) error {
 			return fmt.Errorf("history: %w", err)
 		}
 		pause := max(historyPause, historyShare*time.Since(began))
-		if !wait(ctx, changed, again) || !wait(ctx, nil, time.Now().Add(pause)) {
+		if !wait(ctx, changed, now.Monotonic(again)) || !wait(ctx, nil, time.Now().Add(pause)) {
 			return ctx.Err()
 		}
 	}

@@ -12,7 +12,7 @@ import (
 
 // reconcile runs rounds of reconciliation and scheduling until ctx ends.
 func (m *Manager) reconcile(ctx context.Context) error {
-	l := loop.New(m.loopConfig(m.openAddresses()))
+	l := &timedLoop{Loop: loop.New(m.loopConfig(m.openAddresses())), last: wallclock.Read()}
 	defer m.closeAddresses()
 	disks := &diskRecorder{disks: m.cfg.Disks, write: m.write, log: m.log}
 	backoff := time.Duration(0)
@@ -67,8 +67,14 @@ func (m *Manager) closeAddresses() {
 	m.addresses = nil
 }
 
+// timedLoop is the loop with the time of its last round.
+type timedLoop struct {
+	*loop.Loop
+	last wallclock.Reading
+}
+
 // round runs one round of the loop under the write lock.
-func (m *Manager) round(ctx context.Context, l *loop.Loop, disks *diskRecorder) (time.Time, error) {
+func (m *Manager) round(ctx context.Context, l *timedLoop, disks *diskRecorder) (time.Time, error) {
 	if err := m.write.Lock(ctx); err != nil {
 		return time.Time{}, err
 	}
@@ -76,8 +82,18 @@ func (m *Manager) round(ctx context.Context, l *loop.Loop, disks *diskRecorder) 
 	if err := disks.recordLocked(ctx); err != nil {
 		return time.Time{}, err
 	}
-	next, err := l.Round(ctx, wallclock.Now())
-	return wallclock.Monotonic(next), err
+	now := wallclock.Read()
+	jump := now.JumpSince(l.last)
+	l.last = now
+	if jump != 0 {
+		m.addresses = address.New()
+		l.Loop = loop.New(m.loopConfig(m.addresses)) // the old one's timers are dates
+		if err := m.followJumpLocked(ctx, jump); err != nil {
+			return time.Time{}, err
+		}
+	}
+	next, err := l.Round(ctx, now.Time)
+	return now.Monotonic(next), err
 }
 
 // wait blocks until changed is closed or the time at (zero: never). It returns false

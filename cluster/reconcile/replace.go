@@ -224,7 +224,7 @@ func (r *round) refused(s *service, next *stack.Task, why cause, g gate) bool {
 	if !stuck {
 		return false
 	}
-	if over := next.Created + limit; over > r.in.Now {
+	if over := next.Created + limit; over > r.in.Now && !misdated(next.Created, r.in.Now) {
 		r.again(over)
 		return false
 	}

@@ -68,7 +68,7 @@ func (r *round) mayRetry(s *service, t *stack.Task) bool {
 func (r *round) attempts(s *service, t *stack.Task) int {
 	n := t.Status.RestartCount
 	for _, old := range r.failed(s, t) {
-		if w := s.Spec.Container.Restart.Window; w == 0 || old.End.Time > r.in.Now-int64(w) {
+		if w := s.Spec.Container.Restart.Window; w == 0 || within(w, old.End.Time, r.in.Now) {
 			n += 1 + old.End.Restarts
 		}
 	}
@@ -82,7 +82,8 @@ func (r *round) failed(s *service, t *stack.Task) []*stack.Task {
 	}
 	var out []*stack.Task
 	for _, old := range r.in.Past(s.name) {
-		if keyOf(old) == keyOf(t) && old.Version == t.Version && old.End != nil && old.End.State == stack.TaskFailed && old.Created < t.Created {
+		if keyOf(old) == keyOf(t) && old.Version == t.Version && old.End != nil && old.End.State == stack.TaskFailed &&
+			(old.Created < t.Created || misdated(old.Created, r.in.Now)) {
 			out = append(out, old)
 		}
 	}
@@ -136,7 +137,7 @@ func (r *round) bound(s *stack.Service) bool {
 func Failures(tasks, past []*stack.Task, now int64) map[string]int {
 	out := map[string]int{}
 	for _, t := range past {
-		if t.End != nil && t.End.State == stack.TaskFailed && t.Node != "" && t.End.Time > now-int64(failureMemory) {
+		if t.End != nil && t.End.State == stack.TaskFailed && t.Node != "" && within(failureMemory, t.End.Time, now) {
 			out[t.Node] += weight(t.End.NotStarted) + t.End.Restarts
 		}
 	}
@@ -144,7 +145,7 @@ func Failures(tasks, past []*stack.Task, now int64) map[string]int {
 		switch {
 		case t.Node == "":
 		case t.End != nil:
-			if t.End.State == stack.TaskFailed && t.End.Time > now-int64(failureMemory) {
+			if t.End.State == stack.TaskFailed && within(failureMemory, t.End.Time, now) {
 				out[t.Node] += weight(t.End.NotStarted) + t.End.Restarts
 			}
 		case t.Status.State == stack.TaskFailed:

@@ -54,7 +54,7 @@ func Progress(snap *state.Snapshot, s *state.Stack, r *state.Revision, now time.
 			continue // the user has since stopped or removed it
 		}
 		u := sv.Update
-		if u != nil && u.Started < r.Time {
+		if u != nil && startedBefore(u, r, now) {
 			u = nil // it belongs to an earlier revision
 		}
 		st := serviceStatus(snap, sv)
@@ -146,4 +146,10 @@ func because(service, why string) string {
 		return service
 	}
 	return service + ": " + why
+}
+
+// startedBefore reports whether an update is older than a revision. An update from the
+// future is older than a revision that was made after the clock was set back.
+func startedBefore(u *stack.UpdateStatus, r *state.Revision, now time.Time) bool {
+	return u.Started < r.Time || r.Time <= now.UnixNano() && u.Started > now.Add(time.Minute).UnixNano()
 }

@@ -30,16 +30,6 @@ func Since(t time.Time) time.Duration { return Now().Sub(t) }
 // Until returns the time that is left until a date.
 func Until(t time.Time) time.Duration { return t.Sub(Now()) }
 
-// Monotonic converts a date to an instant of package time, which later jumps of the
-// clock do not move. The zero time stays zero.
-func Monotonic(t time.Time) time.Time {
-	if t.IsZero() {
-		return t
-	}
-	left := Until(t) // read first, so that the result is never early
-	return time.Now().Add(left)
-}
-
 func testOffset() *atomic.Int64 {
 	path, _ := syscall.Getenv(Variable)
 	if path == "" {
