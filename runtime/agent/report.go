@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/dhow-project/dhow/internal/wallclock"
@@ -38,11 +39,20 @@ func (r *reporter) put(task string, st stack.TaskStatus) {
 	if old, ok := r.sent[task]; ok && same(old, st) {
 		return
 	}
-	st.Time = wallclock.Now().UTC()
+	st.Time = nextTime(wallclock.Now(), st.Time, r.sent[task].Time)
 	r.sent[task], r.pending[task] = st, st
 	if r.due == nil && !r.busy {
 		r.due = time.After(gather)
 	}
+}
+
+// nextTime returns now, or a time after the earlier ones if the clock was set back.
+// The time tells which of two statuses of a task is newer.
+func nextTime(now time.Time, earlier ...time.Time) time.Time {
+	if last := slices.MaxFunc(earlier, time.Time.Compare); last.After(now) {
+		now = last.Add(time.Nanosecond)
+	}
+	return now.UTC()
 }
 
 // forget drops a task that is no more.

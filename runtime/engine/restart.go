@@ -42,19 +42,20 @@ func decideRestart(p stack.RestartPolicy, st state, now time.Time) (bool, time.D
 	if first <= 0 {
 		first = firstDelay
 	}
-	if st.Delay <= 0 || st.FinishedAt.Sub(st.StartedAt) >= lastingRun {
+	if st.Delay <= 0 || st.FinishedAt.Sub(st.StartedAt).Abs() >= lastingRun {
 		return true, first
 	}
 	return true, max(first, min(2*st.Delay, longestDelay))
 }
 
-// recent are the attempts within the window; 0 is without end.
+// recent are the attempts within the window; 0 is without end. Attempts from before
+// the clock was set back do not count.
 func recent(attempts []time.Time, window time.Duration, now time.Time) []time.Time {
 	if window <= 0 {
 		return attempts
 	}
 	for i, at := range attempts {
-		if now.Sub(at) < window {
+		if now.Sub(at).Abs() < window {
 			return attempts[i:]
 		}
 	}

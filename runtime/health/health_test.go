@@ -123,3 +123,25 @@ func TestMonitorStopEndsTheProbe(t *testing.T) {
 	m.Stop()
 	<-left
 }
+
+func TestTheStartPeriodIgnoresTheDate(t *testing.T) {
+	for _, c := range []struct {
+		period, jump time.Duration
+		want         string
+	}{{time.Hour, 2 * time.Hour, Starting}, {time.Nanosecond, -time.Hour, Unhealthy}} {
+		reports := make(chan runtime.Health, 1)
+		cfg := Config{Interval: time.Millisecond, StartInterval: time.Millisecond, StartPeriod: c.period, Timeout: time.Second, Retries: 1}
+		m := Start(cfg, time.Now(), runtime.Health{}, func(context.Context) runtime.HealthResult {
+			return runtime.HealthResult{Start: time.Now().Add(c.jump), ExitCode: 1}
+		}, func(h runtime.Health) {
+			select {
+			case reports <- h:
+			default:
+			}
+		})
+		if h := <-reports; h.Status != c.want {
+			t.Errorf("%+v: %s", c, h.Status)
+		}
+		m.Stop()
+	}
+}

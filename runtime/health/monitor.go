@@ -13,7 +13,7 @@ import (
 // does nothing.
 type Monitor struct {
 	cfg     Config
-	started time.Time
+	started time.Time // monotonic, so that a jump of the clock does not change the start period
 	probe   func(context.Context) runtime.HealthResult
 	report  func(runtime.Health)
 
@@ -35,6 +35,7 @@ func Start(cfg Config, started time.Time, have runtime.Health, probe func(contex
 	if have.Status == "" {
 		have.Status = Starting
 	}
+	started = time.Now().Add(-max(wallclock.Since(started), 0))
 	m := &Monitor{cfg: cfg, started: started, probe: probe, report: report, health: have}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.mu.Lock()
@@ -44,7 +45,7 @@ func Start(cfg Config, started time.Time, have runtime.Health, probe func(contex
 }
 
 func (m *Monitor) armLocked() {
-	d, early := Delay(m.health, wallclock.Now(), m.started, m.cfg)
+	d, early := Delay(m.health, time.Now(), m.started, m.cfg)
 	m.early = early
 	m.timer = time.AfterFunc(d, m.run)
 }
@@ -60,6 +61,7 @@ func (m *Monitor) run() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.Timeout)
+	age := time.Since(m.started)
 	result := m.probe(ctx)
 	cancel()
 	m.mu.Lock()
@@ -70,7 +72,7 @@ func (m *Monitor) run() {
 		m.mu.Unlock()
 		return
 	}
-	m.health = Next(m.health, result, m.started, early, m.cfg)
+	m.health = Next(m.health, result, result.Start.Add(-age), early, m.cfg)
 	now := m.health
 	m.mu.Unlock()
 	m.report(now)
