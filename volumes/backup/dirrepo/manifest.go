@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/dhow-project/dhow/runtime"
@@ -117,11 +118,26 @@ func readManifest(dir string) (*manifest, error) {
 
 var idRE = regexp.MustCompile(`^[0-9]{8}T[0-9]{6}\.[0-9]{3}Z-[0-9a-f]{6}$`)
 
+// idTime is the layout of the time in an ID.
+const idTime = "20060102T150405.000Z"
+
 // newID sorts by time and is never given twice.
 func newID(now time.Time) string {
 	var b [3]byte
 	rand.Read(b[:]) // never fails
-	return now.UTC().Format("20060102T150405.000Z") + "-" + hex.EncodeToString(b[:])
+	return now.UTC().Format(idTime) + "-" + hex.EncodeToString(b[:])
+}
+
+// nextID returns an ID that sorts after the existing ones, even if the clock was set
+// back. A restore takes the last backup in that order.
+func nextID(existing []string, now time.Time) string {
+	for _, id := range existing {
+		stamp, _, _ := strings.Cut(id, "-")
+		if at, err := time.Parse(idTime, stamp); err == nil && now.Sub(at) < time.Millisecond {
+			now = at.Add(time.Millisecond)
+		}
+	}
+	return newID(now)
 }
 
 func checkID(id string) error {

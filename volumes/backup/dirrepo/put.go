@@ -48,8 +48,12 @@ func (r *Repo) put(meta backup.Info, write tree) (info backup.Info, err error) {
 	if err := volumes.CheckName(meta.Volume); err != nil {
 		return meta, err
 	}
+	existing, err := dirNames(r.volumeDir(meta.Volume))
+	if err != nil {
+		return meta, err
+	}
 	meta.Created = wallclock.Now().UTC()
-	meta.ID = newID(meta.Created)
+	meta.ID = nextID(existing, meta.Created)
 	tmp, held, err := r.begin(meta.ID)
 	if err != nil {
 		return meta, err
