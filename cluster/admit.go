@@ -19,11 +19,15 @@ type Admission struct {
 	CSR          []byte             `json:"csr"`  // PEM
 	Node         stack.Node         `json:"node"` // its facts; Addr and Gossip are where it will listen
 	Availability stack.Availability `json:"availability,omitempty"`
+	Member       *identity.Proof    `json:"member,omitempty"` // set by a member that only needs a certificate
 }
 
 // Admit adds a node that presents a valid join token. A retry with the same key, after
 // a lost answer, yields the same node.
 func (m *Manager) Admit(ctx context.Context, a Admission) (Certificates, error) {
+	if a.Member != nil {
+		return m.readmit(ctx, a)
+	}
 	if err := m.checkAdmission(a); err != nil {
 		return Certificates{}, err
 	}
@@ -48,7 +52,7 @@ func (m *Manager) Admit(ctx context.Context, a Admission) (Certificates, error) 
 	}
 	snap := m.store.Snapshot()
 	n := withFacts(joiningNode(snap, key, role), a.Node)
-	n.Availability, n.Issuer = a.Availability, c.CA.Digest
+	n.Availability, n.Issuer, n.Key = a.Availability, c.CA.Digest, storedKey(snap, key)
 	if n.Number == 0 {
 		if n.Number, err = allocate.NodeNumber(snap); err != nil {
 			return Certificates{}, fmt.Errorf("join: %w", err)

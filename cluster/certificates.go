@@ -42,7 +42,11 @@ func (m *Manager) Renew(_ context.Context, node string, csr []byte) (Certificate
 	if n == nil {
 		return Certificates{}, fmt.Errorf("node %s is not of this cluster: %w", node, runtime.ErrForbidden)
 	}
-	if n.Role == stack.RoleWorker && m.raftMembers()[node] {
+	return m.renew(c, n, csr)
+}
+
+func (m *Manager) renew(c *state.Cluster, n *stack.Node, csr []byte) (Certificates, error) {
+	if n.Role == stack.RoleWorker && m.raftMembers()[n.ID] {
 		return Certificates{}, fmt.Errorf("node %s still has a vote: %w", n.DisplayName(), runtime.ErrUnavailable)
 	}
 	p, err := m.issueCertificates(c, n, csr)

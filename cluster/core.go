@@ -70,7 +70,7 @@ func (c core) View() dispatch.View {
 	v.Restored = restored(snap)
 	for _, n := range snap.Nodes() {
 		v.Nodes = append(v.Nodes, dispatch.Node{
-			ID: n.ID, Hostname: n.Hostname, Addr: n.Addr, Gossip: n.Gossip, Role: n.Role, Down: n.Down,
+			ID: n.ID, Hostname: n.Hostname, Addr: n.Addr, Gossip: n.Gossip, Role: n.Role, Down: n.Down, Key: n.Key,
 			DataAddr: n.DataAddr, Number: n.Number, MTU: n.MTU, Addrs: n.Addrs,
 		})
 	}

@@ -232,7 +232,7 @@ func (m *Manager) Hello(ctx context.Context, facts stack.Node) error {
 	if err := recordMachine(snap, &n, facts.Machine); err != nil {
 		return err
 	}
-	n.Joining = ""
+	n.Joining, n.Key = "", storedKey(snap, facts.Key)
 	n.Addr, n.Gossip = cmp.Or(n.Addr, old.Addr), cmp.Or(n.Gossip, old.Gossip)
 	if n.Down {
 		n.Down, n.Fenced, n.Message, n.Since = false, false, "", wallclock.Now().UnixNano()

@@ -35,7 +35,7 @@ const (
 // must be small and printable. Addresses may be empty: a standalone node has none.
 func (n *Node) CheckFacts() error {
 	for _, w := range []struct{ what, value string }{
-		{"version", n.Version}, {"operating system", n.OS}, {"architecture", n.Architecture}, {"issuer", n.Issuer}, {"machine ID", n.Machine.ID},
+		{"version", n.Version}, {"operating system", n.OS}, {"architecture", n.Architecture}, {"issuer", n.Issuer}, {"key", n.Key}, {"machine ID", n.Machine.ID},
 	} {
 		if !printable(w.value, maxWord, false) {
 			return fmt.Errorf("%s %.40q", w.what, w.value)

@@ -43,6 +43,7 @@ type Client struct {
 
 	session   atomic.Pointer[clientSession] // nil while there is none
 	sessions  atomic.Uint64
+	skew      atomic.Int64 // see ClockSkew
 	connected broadcast
 	lease     atomic.Pointer[lease] // never nil
 }

@@ -155,6 +155,7 @@ func (s *clientSession) handleAck(a *ack) {
 		return
 	}
 	sent := s.unacked[i].at
+	s.client.noteSkew(a, sent)
 	s.terms, s.unacked = a.Terms, s.unacked[i+1:]
 	if until := sent.Add(a.Terms.Lease); until.After(s.granted.until) {
 		s.granted, s.withheld = lease{sent, until}, a.Withheld

@@ -79,6 +79,7 @@ type Node struct {
 	Gossip   string     `json:"gossip,omitempty"` // host:port of its gossip
 	Role     stack.Role `json:"role,omitempty"`
 	Down     bool       `json:"down,omitempty"`
+	Key      string     `json:"key,omitempty"`      // as stack.Node has it
 	DataAddr string     `json:"dataAddr,omitempty"` // as stack.Node has it
 	Number   int        `json:"number,omitempty"`
 	MTU      int        `json:"mtu,omitempty"`

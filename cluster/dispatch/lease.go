@@ -4,6 +4,8 @@ import (
 	"context"
 	"maps"
 	"time"
+
+	"github.com/dhow-project/dhow/internal/wallclock"
 )
 
 // Terms are the durations of a lease.
@@ -87,7 +89,8 @@ func (t *leaderTerm) grant(beats map[*session]timedBeat, terms Terms) {
 		if n := t.nodes[s.node]; n.session == s {
 			n.renew(beat.at, terms)
 			held := n.acquire(s)
-			s.queue(func(o *outbox) { o.ack = &ack{Seq: beat.seq, Terms: terms, Withheld: !held} })
+			a := &ack{Seq: beat.seq, Terms: terms, Withheld: !held, Time: wallclock.Now().UnixNano()}
+			s.queue(func(o *outbox) { o.ack = a })
 		}
 	}
 }

@@ -88,6 +88,7 @@ type ack struct {
 	Seq      uint64 `json:"seq"`
 	Terms    Terms  `json:"terms"`
 	Withheld bool   `json:"withheld,omitempty"` // no lease yet, because another boot of the node holds it
+	Time     int64  `json:"time,omitempty"`     // the leader's clock, Unix nanoseconds; 0 from older versions
 }
 
 // reported answers a report.

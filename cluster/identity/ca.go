@@ -19,7 +19,7 @@ const (
 	DefaultValidity = 90 * 24 * time.Hour
 	MinValidity     = time.Minute
 	// Backdate: clocks of nodes may differ by this much before a new certificate
-	// is refused as not valid yet.
+	// counts as one from the future.
 	Backdate     = time.Hour
 	rootValidity = 20 * 365 * 24 * time.Hour
 	// maxRoots bounds rotations that are not finished: each adds a cross-signed
@@ -145,7 +145,7 @@ func (ca CA) Rotating() bool { return len(ca.Cross) > 0 }
 
 // Sign makes a certificate for the key in csr that speaks for p, followed by
 // the cross-signed certificates of a rotation. Nothing but the key is taken from
-// csr. validity counts from now; it ends with the root's at the latest.
+// csr. validity counts from now; it ends with a valid root's at the latest.
 func (ca CA) Sign(csr []byte, p Peer, validity time.Duration, now time.Time) ([]byte, error) {
 	s, err := ca.open()
 	if err != nil {
@@ -159,9 +159,6 @@ func (ca CA) Sign(csr []byte, p Peer, validity time.Duration, now time.Time) ([]
 	}
 	if validity < MinValidity {
 		return nil, fmt.Errorf("sign certificate: %w: validity %s: at least %s", runtime.ErrInvalid, validity, MinValidity)
-	}
-	if !now.After(s.root.NotBefore) {
-		return nil, fmt.Errorf("sign certificate: %w: this machine's clock says %s, before the authority was made: set the clock", runtime.ErrConflict, now.UTC().Format(time.RFC3339))
 	}
 	req, err := parseCSR(csr)
 	if err != nil {
@@ -185,6 +182,10 @@ func leafTemplate(p Peer, root *x509.Certificate, validity time.Duration, now ti
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 		BasicConstraintsValid: true,
 	}
+	if now.Before(root.NotBefore) || now.After(root.NotAfter) {
+		return t // this clock is wrong, or the one that made the root was
+	}
+	// Older versions check the root's dates too.
 	if t.NotAfter.After(root.NotAfter) {
 		t.NotAfter = root.NotAfter
 	}

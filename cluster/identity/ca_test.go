@@ -203,9 +203,7 @@ func TestAClockBehindTheAuthority(t *testing.T) {
 	if _, err := OpenStore(s.dir); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ca.Sign(csrOf(t, p256(t), x509.CertificateRequest{}), n1, time.Hour, made.Add(-2*time.Hour)); !errors.Is(err, runtime.ErrConflict) {
-		t.Fatalf("before the authority was made: %v", err)
-	}
+	enroll(t, s, ca, n1, time.Hour, made.Add(-2*time.Hour)) // before the authority was made
 }
 
 // TestALeafSignsNothing: a node cannot make certificates with its own.
@@ -220,7 +218,7 @@ func TestALeafSignsNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.verify([]*x509.Certificate{fake, m.leaf}, x509.ExtKeyUsageClientAuth, start); !errors.Is(err, runtime.ErrForbidden) {
+	if _, err := m.verify([]*x509.Certificate{fake, m.leaf}, x509.ExtKeyUsageClientAuth); !errors.Is(err, runtime.ErrForbidden) {
 		t.Fatalf("a certificate that a node signed: %v", err)
 	}
 }
@@ -259,7 +257,7 @@ func TestRotationKeepsEveryPairOfGenerationsTogether(t *testing.T) {
 		t.Helper()
 		for _, a := range nodes {
 			for _, b := range nodes {
-				if _, err := a.trust.verify(b.chain, x509.ExtKeyUsageClientAuth, start); err != nil {
+				if _, err := a.trust.verify(b.chain, x509.ExtKeyUsageClientAuth); err != nil {
 					t.Errorf("%s refuses %s: %v", a.name, b.name, err)
 				}
 			}
@@ -274,7 +272,7 @@ func TestRotationKeepsEveryPairOfGenerationsTogether(t *testing.T) {
 	last := []node{mk("late", ca3, ca3.Roots), mk("finished", done, done.Roots)}
 	check(last)
 	old := mk("old", ca1, ca1.Roots)
-	if _, err := last[1].trust.verify(old.chain, x509.ExtKeyUsageClientAuth, start); err == nil {
+	if _, err := last[1].trust.verify(old.chain, x509.ExtKeyUsageClientAuth); err == nil {
 		t.Error("a finished rotation still trusts the old root")
 	}
 	if !ca2.Rotating() || done.Rotating() {

@@ -65,7 +65,7 @@ func FuzzVerify(f *testing.F) {
 				shown = append(shown, c)
 			}
 		}
-		if _, err := old.verify(shown, x509.ExtKeyUsageClientAuth, start); err == nil && !bytes.Equal(shown[0].RawTBSCertificate, chain[0].RawTBSCertificate) {
+		if _, err := old.verify(shown, x509.ExtKeyUsageClientAuth); err == nil && !bytes.Equal(shown[0].RawTBSCertificate, chain[0].RawTBSCertificate) {
 			t.Fatalf("accepted: %x", leaf)
 		}
 	})

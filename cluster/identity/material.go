@@ -37,7 +37,7 @@ func newMaterial(key *ecdsa.PrivateKey, chain, roots []*x509.Certificate) (*mate
 	}
 	m.leaf = chain[0]
 	var err error
-	if m.peer, err = m.verify(chain, x509.ExtKeyUsageServerAuth, m.leaf.NotBefore); err != nil {
+	if m.peer, err = m.verify(chain, x509.ExtKeyUsageServerAuth); err != nil {
 		return nil, err
 	}
 	m.issuer = m.issuerOf(m.leaf)

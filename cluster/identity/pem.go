@@ -122,8 +122,7 @@ func RequestKey(csrPEM []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	sum := sha256.Sum256(csr.RawSubjectPublicKeyInfo)
-	return hex.EncodeToString(sum[:]), nil
+	return keyDigest(csr.RawSubjectPublicKeyInfo), nil
 }
 
 func parseKey(data []byte) (*ecdsa.PrivateKey, error) {

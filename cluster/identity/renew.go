@@ -10,7 +10,7 @@ import (
 // thirds of its validity that seed picks, so that a cluster's nodes do not all
 // ask in the same minute, and a third remains for managers that cannot be reached.
 func RenewAt(c *x509.Certificate, seed uint64) time.Time {
-	from := c.NotBefore.Add(Backdate)
+	from := issuedAt(c)
 	validity := c.NotAfter.Sub(from)
 	const steps = 1 << 16
 	part := time.Duration(seed % steps)

@@ -30,9 +30,10 @@ import (
 // the certificate of another, or a certificate without its root. All methods may
 // be called at the same time.
 type Store struct {
-	dir string
-	now func() time.Time
-	cur atomic.Pointer[material] // never nil; replaced whole
+	dir        string
+	now        func() time.Time
+	currentKey func(node string) string
+	cur        atomic.Pointer[material] // never nil; replaced whole
 
 	mu      sync.Mutex        // guards the files and what follows
 	pending *ecdsa.PrivateKey // of pending.key; nil without
@@ -48,7 +49,7 @@ func Clock(now func() time.Time) Option { return func(s *Store) { s.now = now } 
 // OpenStore reads dir, making it if need be. A fresh store has nothing: a node
 // alone needs no certificate. Expired certificates are no error.
 func OpenStore(dir string, opts ...Option) (*Store, error) {
-	s := &Store{dir: dir, now: wallclock.Now, changed: make(chan struct{})}
+	s := &Store{dir: dir, now: wallclock.Now, currentKey: func(string) string { return "" }, changed: make(chan struct{})}
 	for _, o := range opts {
 		o(s)
 	}
@@ -112,6 +113,15 @@ func (s *Store) RenewAt() time.Time {
 		return RenewAt(m.leaf, seedOf(m.leaf))
 	}
 	return time.Time{}
+}
+
+// UntilRenewal returns the time from now to RenewAt, or 0 if the renewal is due. A
+// certificate from the future is due too, because it would be valid for too long.
+func (s *Store) UntilRenewal(now time.Time) time.Duration {
+	if m := s.cur.Load(); m.leaf == nil || now.Before(m.leaf.NotBefore) {
+		return 0
+	}
+	return max(s.RenewAt().Sub(now), 0)
 }
 
 // Issuer is the digest of the root that signed the certificate; "" without certificate.
@@ -212,9 +222,6 @@ func (s *Store) checkLocked(certPEM, rootsPEM []byte) (*material, error) {
 	}
 	m, err := newMaterial(key, chain, roots)
 	if err != nil {
-		return nil, err
-	}
-	if _, err := m.verify(chain, x509.ExtKeyUsageServerAuth, s.now()); err != nil {
 		return nil, err
 	}
 	if old.leaf != nil && (old.peer.Node != m.peer.Node || old.peer.Cluster != m.peer.Cluster) {

@@ -130,8 +130,6 @@ func TestInstallRefuses(t *testing.T) {
 		{"roots of others", good, other.Roots, runtime.ErrForbidden, ""},
 		{"a node certificate as root", good, good, runtime.ErrInvalid, "self-signed"},
 		{"key of others", sign(ca, csrOf(t, p256(t), x509.CertificateRequest{}), n1, start), ca.Roots, runtime.ErrInvalid, "does not have"},
-		{"expired", sign(ca, csr, n1, start.Add(-2*time.Hour)), ca.Roots, runtime.ErrForbidden, "clock says"},
-		{"from the future", sign(ca, csr, n1, start.Add(2*time.Hour)), ca.Roots, runtime.ErrForbidden, "set the clocks"},
 		{"the root itself", ca.Cert, ca.Roots, runtime.ErrInvalid, ""},
 		{"rubbish after", append(bytes.Clone(good), "x"...), ca.Roots, runtime.ErrInvalid, ""},
 		{"too much", bytes.Repeat(good, maxBundle/len(good)+1), ca.Roots, runtime.ErrInvalid, ""},

@@ -86,12 +86,15 @@ func (s *Store) verifyPeer(cs tls.ConnectionState, usage x509.ExtKeyUsage) (Peer
 	if m.leaf == nil {
 		return Peer{}, ErrNoCertificate
 	}
-	p, err := m.verify(cs.PeerCertificates, usage, s.now())
+	p, err := m.verify(cs.PeerCertificates, usage)
 	if err != nil {
 		return Peer{}, err
 	}
 	if p.Cluster != m.peer.Cluster {
 		return Peer{}, fmt.Errorf("%w: node %s is of cluster %s, this is cluster %s", runtime.ErrForbidden, p.Node, p.Cluster, m.peer.Cluster)
+	}
+	if err := m.checkExpiry(cs.PeerCertificates[0], s.now(), s.currentKey); err != nil {
+		return Peer{}, err
 	}
 	return p, nil
 }
@@ -118,9 +121,12 @@ func JoinTLS(token Token, rootsPEM []byte, now time.Time) (*tls.Config, error) {
 		NextProtos:         []string{alpn},
 		InsecureSkipVerify: true, // VerifyConnection does it, by the token's root
 		VerifyConnection: func(cs tls.ConnectionState) error {
-			p, err := t.verify(cs.PeerCertificates, x509.ExtKeyUsageServerAuth, now)
+			p, err := t.verify(cs.PeerCertificates, x509.ExtKeyUsageServerAuth)
 			if err != nil {
 				return err
+			}
+			if leaf := cs.PeerCertificates[0]; now.After(leaf.NotAfter) {
+				return expiredError(leaf, now)
 			}
 			return accept(p, "", cs, alpn)
 		},

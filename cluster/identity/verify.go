@@ -2,7 +2,6 @@ package identity
 
 import (
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"time"
 
@@ -18,24 +17,25 @@ type trust struct {
 func newTrust(roots []*x509.Certificate) trust {
 	t := trust{roots: roots, pool: x509.NewCertPool()}
 	for _, r := range roots {
-		t.pool.AddCert(r)
+		t.pool.AddCert(undated(r))
 	}
 	return t
 }
 
 // verify checks a chain (leaf first) as TLS peers show it, and says whom it speaks for.
-func (t trust) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage, now time.Time) (Peer, error) {
+// It ignores all dates; see checkExpiry.
+func (t trust) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) (Peer, error) {
 	if len(chain) == 0 || len(chain) > maxCerts || t.pool == nil { // a nil pool would mean the system's roots
 		return Peer{}, fmt.Errorf("%w: %d certificates", runtime.ErrForbidden, len(chain))
 	}
 	opts := x509.VerifyOptions{
-		Roots: t.pool, Intermediates: x509.NewCertPool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{usage},
+		Roots: t.pool, Intermediates: x509.NewCertPool(), CurrentTime: anyDate, KeyUsages: []x509.ExtKeyUsage{usage},
 	}
 	for _, c := range chain[1:] {
-		opts.Intermediates.AddCert(c)
+		opts.Intermediates.AddCert(undated(c))
 	}
-	if _, err := chain[0].Verify(opts); err != nil {
-		return Peer{}, fmt.Errorf("%w: %w", runtime.ErrForbidden, explain(chain[0], now, err))
+	if _, err := undated(chain[0]).Verify(opts); err != nil {
+		return Peer{}, fmt.Errorf("%w: %w", runtime.ErrForbidden, err)
 	}
 	p, err := peerIn(chain[0])
 	if err != nil {
@@ -44,20 +44,15 @@ func (t trust) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage, now tim
 	return p, nil
 }
 
-// explain turns the library's words on time into what a person can act on.
-func explain(leaf *x509.Certificate, now time.Time, err error) error {
-	var invalid x509.CertificateInvalidError
-	if !errors.As(err, &invalid) || invalid.Reason != x509.Expired {
-		return err
-	}
-	const form = time.RFC3339
-	if now.Before(leaf.NotBefore) {
-		return fmt.Errorf("the certificate of node %s is valid from %s, and this machine's clock says %s: set the clocks", leaf.Subject.CommonName, leaf.NotBefore.UTC().Format(form), now.UTC().Format(form))
-	}
-	if now.After(leaf.NotAfter) {
-		return fmt.Errorf("the certificate of node %s ended at %s, and this machine's clock says %s: join the node again, or set the clocks", leaf.Subject.CommonName, leaf.NotAfter.UTC().Format(form), now.UTC().Format(form))
-	}
-	return err
+// anyDate is the date at which chains are verified.
+var anyDate = time.Unix(0, 0)
+
+// undated returns a copy of c that is valid at anyDate, because package x509 has no
+// option to skip dates. Signatures cover the raw bytes, which stay the same.
+func undated(c *x509.Certificate) *x509.Certificate {
+	out := *c
+	out.NotBefore, out.NotAfter = anyDate, anyDate
+	return &out
 }
 
 // issuerOf is the digest of the root that signed leaf, "" when that root is not in t.

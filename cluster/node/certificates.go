@@ -11,40 +11,64 @@ import (
 // minRenewInterval is the minimum time between two renewals.
 const minRenewInterval = 2 * time.Second
 
-// clockPollInterval bounds how late a renewal is after the wall clock has jumped.
-const clockPollInterval = time.Minute
+// clockPollInterval bounds how late a jump of the wall clock is noticed.
+const clockPollInterval = 2 * time.Second
+
+// maxRenewalDelay is how long a node waits before it asks again for the time of a node
+// by whose clock the renewal was not due.
+const maxRenewalDelay = 30 * time.Second
 
 // renewCertificates renews the node certificate before it expires, and immediately
 // when the cluster's root certificates change.
 func (ms *membership) renewCertificates(ctx context.Context) error {
+	var postponed time.Time
 	for {
-		seen, installed := ms.client.Changed(), ms.n.id.Changed()
-		at := ms.n.id.RenewAt()
-		if v := ms.client.View(); v.Roots != "" && v.Roots != cluster.RootsDigest(ms.n.id.Roots()) {
-			at = wallclock.Now()
+		seen, roots := ms.client.Changed(), ms.client.View().Roots
+		due := roots != "" && roots != cluster.RootsDigest(ms.n.id.Roots())
+		if !due && ms.n.id.UntilRenewal(wallclock.Now()) == 0 && time.Now().After(postponed) && ms.leader() != "" {
+			delay := ms.renewalDelay(ctx)
+			due, postponed = delay == 0, time.Now().Add(delay)
 		}
-		// Wake up regularly, because the wall clock may jump during the wait.
-		timer := time.NewTimer(min(wallclock.Until(at), clockPollInterval))
-		select {
-		case <-ctx.Done():
-			timer.Stop()
-			return ctx.Err()
-		case <-seen:
-		case <-installed:
-		case <-timer.C:
-			if wallclock.Now().Before(at) {
-				break
-			}
+		pause := clockPollInterval
+		if due {
 			if _, err := ms.renew(ctx); err != nil && ctx.Err() == nil {
 				ms.log.Warn("renew the certificate", "error", err, "expires", ms.n.id.Expiry())
 			}
-			if !sleep(ctx, minRenewInterval) { // also after a success: the leader may be a rotation behind
-				timer.Stop()
-				return ctx.Err()
-			}
+			seen, pause = nil, minRenewInterval // also after a success: the leader may be a rotation behind
 		}
-		timer.Stop()
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-seen:
+		case <-time.After(pause):
+		}
 	}
+}
+
+// renewalDelay checks a renewal that is due against a second clock. Otherwise a node
+// with a wrong clock would renew without end, and a leader with one would replace its
+// good certificate with a misdated one.
+func (ms *membership) renewalDelay(ctx context.Context) time.Duration {
+	switch now, ok := ms.otherClock(ctx); {
+	case ok:
+		return min(ms.n.id.UntilRenewal(now), maxRenewalDelay)
+	case ms.leader() != ms.node:
+		return minRenewInterval
+	case wallclock.Now().Before(ms.n.id.RenewAt()):
+		return maxRenewalDelay // if this clock is behind, the others would take the new certificate for expired
+	}
+	return 0
+}
+
+// reportKey describes this node again while the node list lacks its key. During an
+// upgrade, the leader cannot store keys until the last manager runs the new version.
+func (ms *membership) reportKey(ctx context.Context) error {
+	for sleep(ctx, factsPollInterval) {
+		if ms.n.currentKey(ms.node) != ms.n.id.KeyDigest() {
+			ms.client.Refresh()
+		}
+	}
+	return ctx.Err()
 }
 
 // renew requests a new certificate from the leader and installs it.
@@ -64,12 +88,16 @@ func (ms *membership) renew(ctx context.Context) (cluster.Certificates, error) {
 	if err != nil {
 		return p, err
 	}
+	return p, ms.installRenewed(p)
+}
+
+func (ms *membership) installRenewed(p cluster.Certificates) error {
 	if err := ms.n.id.Install(p.Certificate, p.Roots); err != nil {
-		return p, err
+		return err
 	}
-	ms.client.Refresh() // the leader learns the issuer
+	ms.client.Refresh() // the leader learns the issuer and the key
 	ms.log.Info("certificate renewed", "role", p.Role, "expires", ms.n.id.Expiry())
-	return p, nil
+	return nil
 }
 
 // issueOwnCertificate gives the first node of a cluster its certificate.

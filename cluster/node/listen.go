@@ -3,8 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-
-	"github.com/dhow-project/dhow/internal/wallclock"
 )
 
 // listen resolves the listen address and opens the cluster port on it.
@@ -73,8 +71,8 @@ func (ms *membership) problem() string {
 	if m.Removed {
 		return "this node was removed from its cluster and runs nothing of it any more; `dhow swarm leave --force` makes it a machine of its own, which can join again"
 	}
-	if end := ms.n.id.Expiry(); !end.IsZero() && wallclock.Now().After(end) {
-		return fmt.Sprintf("the certificate of this node expired at %s, or the clock of this machine is wrong; set the clock, or `dhow swarm leave --force` and join again", end.UTC().Format("2006-01-02 15:04:05 MST"))
+	if ms.expiredAndCutOff() {
+		return expiredAdvice(ms.n.id.Expiry(), m.Role)
 	}
 	if problem := ms.identityProblem(); problem != "" {
 		return problem

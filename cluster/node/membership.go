@@ -250,6 +250,8 @@ func (ms *membership) startMemberLoops() {
 	ms.group.Go(ms.once(ms.ctx, standing.mayConnect, ms.probes.run))
 	ms.group.Go(func() error { return ms.guardIdentity(ms.ctx) })
 	ms.group.Go(func() error { return ms.renewCertificates(ms.ctx) })
+	ms.group.Go(func() error { return ms.reportKey(ms.ctx) })
+	ms.group.Go(func() error { return ms.reportSkew(ms.ctx) })
 	ms.group.Go(func() error { return ms.followView(ms.ctx) })
 }
 
@@ -298,7 +300,7 @@ func (ms *membership) leaderChanged() <-chan struct{} {
 // describe builds the description that this node reports to the leader.
 func (ms *membership) describe() dispatch.Description {
 	d := dispatch.Description{Node: ms.n.cfg.Facts}
-	d.Node.ID, d.Node.Issuer = ms.node, ms.n.id.Issuer()
+	d.Node.ID, d.Node.Issuer, d.Node.Key = ms.node, ms.n.id.Issuer(), ms.n.id.KeyDigest()
 	if m := ms.record(); m != nil {
 		d.Node.Machine = ms.n.machine.current().Machine
 		d.Node.Addr = ms.advertised(m)

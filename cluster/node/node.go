@@ -115,7 +115,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	}
 	n.machine = newMachine(filepath.Join(n.dir, "machine.json"), cfg.Hardware, n.log)
 	var err error
-	if n.id, err = identity.OpenStore(n.dir); err != nil {
+	if n.id, err = identity.OpenStore(n.dir, identity.CurrentKeys(n.currentKey)); err != nil {
 		return nil, fmt.Errorf("identity of this node: %w", err)
 	}
 	if n.ring, err = seal.Open(n.dir); err != nil {

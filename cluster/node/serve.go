@@ -11,6 +11,7 @@ import (
 
 	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/cluster/port"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -41,6 +42,7 @@ func (ms *membership) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+port.RootPath, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/x-pem-file")
+		w.Header().Set("Date", wallclock.Now().UTC().Format(http.TimeFormat))
 		w.Write(ms.n.id.Roots()) //nolint:errcheck // the client has disconnected
 	})
 	mux.HandleFunc("POST "+port.JoinPath, func(w http.ResponseWriter, r *http.Request) {

@@ -35,7 +35,7 @@ func served(t testing.TB, h *netlab.Host) *x509.Certificate {
 
 func TestCertificatesAreRenewed(t *testing.T) {
 	t.Parallel()
-	c := New(t, "certificates are renewed before they end, and nobody is cut off; a machine that was off for too long says so", 0, 0)
+	c := New(t, "certificates are renewed before they end, and nobody is cut off; a machine that was off for too long comes back", 0, 0)
 	for range 5 {
 		c.Hosts = append(c.Hosts, c.Lab.Host())
 	}
@@ -97,16 +97,9 @@ func TestCertificatesAreRenewed(t *testing.T) {
 		lead.Start()
 		c.shows(w, lead.Name, "Ready Active Reachable")
 	})
-	c.Step("a machine that was off until its certificate ended says so, and joins again", func() {
+	c.Step("a machine that was off until its certificate ended comes back by itself", func() {
 		late.Start()
-		d := late.Try("system", "info", "--format", "{{.Swarm.LocalNodeState}} {{.Swarm.Error}}")
-		for _, word := range []string{"error", "expired", "swarm leave --force"} {
-			if !strings.Contains(d.Stdout, word) {
-				t.Errorf("system info does not say %q: %s%s", word, d.Stdout, d.Stderr)
-			}
-		}
-		c.Run(late, "swarm", "leave", "--force")
-		late.Join(b, "worker")
-		netlab.Eventually(t, 10*time.Second, "it is a node", func() error { return late.Try("node", "ls").Err() })
+		c.shows(late, late.Name, "Ready Active")
+		c.certifiedAt(0, late)
 	})
 }
