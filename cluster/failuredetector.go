@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/dhow-project/dhow/cluster/state"
+	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/stack"
 )
 
@@ -39,6 +40,7 @@ type failureDetector struct {
 	termStart time.Time     // start of this leader's term
 	lease     time.Duration // of sessions
 	heartbeat time.Duration // interval between heartbeats
+	toDate    time.Duration // added to a time of package time, it gives the date that records store
 }
 
 // joinTimeout is how long an admitted node may take to open its first session. A
@@ -59,7 +61,7 @@ func (d failureDetector) evaluate(nodes []*stack.Node, observe func(string) Obse
 	for _, n := range nodes {
 		switch {
 		case n.ID == d.self || n.Addr == "":
-		case n.Joining != "" && n.Down && passed(time.Unix(0, n.Created).Add(joinTimeout)):
+		case n.Joining != "" && n.Down && passed(time.Unix(0, n.Created).Add(joinTimeout-d.toDate)):
 			expired = append(expired, n)
 		case n.Fenced:
 		case n.Down:
@@ -100,7 +102,7 @@ func (d failureDetector) timeout(o Observation) time.Duration {
 }
 
 func (d failureDetector) markDown(n stack.Node, o Observation, now time.Time) *stack.Node {
-	n.Down, n.Since = true, now.UnixNano()
+	n.Down, n.Since = true, now.Add(d.toDate).UnixNano()
 	n.Message = "has not called for " + now.Sub(d.silentSince(o)).Round(100*time.Millisecond).String()
 	if o.Gossip == GossipDead {
 		n.Message = "does not answer the other nodes"
@@ -146,6 +148,7 @@ func (m *Manager) storeFailures(ctx context.Context, d failureDetector) (time.Ti
 		return time.Time{}, err
 	}
 	defer m.write.Unlock()
+	d.toDate = time.Until(wallclock.Now())
 	down, gone, again := d.evaluate(m.store.Snapshot().Nodes(), m.cfg.Liveness.Observe(), time.Now())
 	var changes []state.Change
 	for _, n := range down {

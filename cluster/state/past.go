@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dhow-project/dhow/stack"
 )
@@ -67,6 +68,12 @@ func (t *tx) pastOfSlot(task *stack.Task) (out []*stack.Task) {
 		return true
 	})
 	slices.SortFunc(out, byEnd)
+	// Tasks that ended in the future did so before the clock was set back. If they
+	// counted as the newest, no later failure would be remembered.
+	future := slices.IndexFunc(out, func(o *stack.Task) bool { return o.End != nil && o.End.Time > t.time+int64(time.Minute) })
+	if future > 0 && t.format() >= 3 {
+		return slices.Concat(out[future:], out[:future])
+	}
 	return out
 }
 
