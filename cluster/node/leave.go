@@ -59,7 +59,7 @@ func (ms *membership) mayLeave(ctx context.Context, m *memberRecord, force bool)
 		}
 	}
 	if len(ms.managers()) == 1 {
-		return fmt.Errorf("this node is the last manager: without it, all that the cluster knows is gone; use --force if that is what you want: %w", runtime.ErrConflict)
+		return fmt.Errorf("this node is the last manager: without it, all that the cluster knows is gone; keep a copy with `dhow swarm snapshot save FILE` before you use --force: %w", runtime.ErrConflict)
 	}
 	return fmt.Errorf("this node is a manager; `dhow node demote` it first, or use --force, which can leave the others without a majority: %w", runtime.ErrConflict)
 }
