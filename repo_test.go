@@ -126,6 +126,7 @@ var layers = []struct {
 	{[]string{"cluster/loop"}, []string{"stack", "cluster/binding", "cluster/state", "cluster/schedule", "cluster/reconcile", "cluster/address"}, "wires the pure subjects, and is as pure itself"},
 	{[]string{"cluster/consensus", "cluster/dispatch", "cluster/gossip"}, []string{"stack", "cluster/state", "internal/durable"}, "adapters never import each other"},
 	{[]string{"cluster/identity", "cluster/seal"}, []string{"stack", "runtime", "internal/durable"}, "certificates and keys of one node: no network, no state"},
+	{[]string{"cluster/discovery"}, nil, "candidate addresses; the caller verifies them"},
 	{[]string{"cluster/port"}, []string{"stack", "runtime", "cluster/identity"}, "connections by identity; what they carry is others'"},
 	{[]string{"cluster/node"}, []string{"stack", "stack/plan", "runtime", "runtime/agent", "runtime/shim/lease", "internal/durable", "cluster", "cluster/..."}, "wires a machine into a cluster"},
 	{[]string{"cluster"}, []string{"stack", "stack/plan", "runtime", "internal/durable", "cluster/..."}, "wires the manager's parts"},
