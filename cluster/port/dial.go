@@ -3,7 +3,6 @@ package port
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -52,33 +51,17 @@ func (p *Port) dialPeer(ctx context.Context, node, proto string) (*Conn, error) 
 	if b, ok := p.cfg.Resolver.(interface{ Others(node string) []string }); ok {
 		addrs = append(addrs, b.Others(node)...)
 	}
-	var errs []error
-	for i, addr := range addrs {
-		share := p.cfg.DialTimeout / time.Duration(len(addrs)-i+1) // leave time for the next address
-		if i == len(addrs)-1 {
-			share = p.cfg.DialTimeout
-		}
-		limited, cancel := context.WithTimeout(ctx, share)
-		c, err := p.dialAt(limited, node, proto, addr)
-		cancel()
-		if err == nil {
-			return c, nil
-		}
-		errs = append(errs, err)
-		if ctx.Err() != nil {
-			break
-		}
-	}
-	return nil, errors.Join(errs...)
+	return p.dialAny(ctx, node, proto, addrs)
 }
 
-// dialAt connects to a node at one address.
-func (p *Port) dialAt(ctx context.Context, node, proto, addr string) (*Conn, error) {
+// dialAt connects to a node at one address. It closes accepted after the TCP handshake.
+func (p *Port) dialAt(ctx context.Context, node, proto, addr string, accepted chan<- struct{}) (*Conn, error) {
 	d := net.Dialer{KeepAliveConfig: keepAlive, Control: segmentLimit(ctx, proto)}
 	raw, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
+	close(accepted)
 	t := tls.Client(raw, p.cfg.Identity.ClientTLS(node, proto))
 	if err := t.HandshakeContext(ctx); err != nil {
 		raw.Close()
