@@ -35,6 +35,7 @@ type Config struct {
 // Meta is what a node tells the others of itself.
 type Meta struct {
 	Addr     string     `json:"a,omitempty"` // host:port of its cluster port
+	Name     string     `json:"n,omitempty"` // name:port of its cluster port, if it advertises a host name
 	Hostname string     `json:"h,omitempty"`
 	Role     stack.Role `json:"r,omitempty"`
 	Leaving  bool       `json:"l,omitempty"` // set by Leave
@@ -183,8 +184,8 @@ func (g *Gossip) others(addrs []string) []string {
 	return slices.DeleteFunc(slices.Clone(addrs), func(a string) bool { return a == self })
 }
 
-// Know replaces the seed addresses, which are used while this node is alone. New
-// ones are contacted at once.
+// Know replaces the seed addresses, which are tried until a member lives at each.
+// While this node is alone, new ones are contacted at once.
 func (g *Gossip) Know(addrs []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -125,6 +125,16 @@ func TestAPartitionHealsByItself(t *testing.T) {
 	})
 }
 
+func TestGroupsThatNeverMetUniteThroughSeeds(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		n := newMemNet()
+		all := five(t, n)
+		apart := start(t, Config{Node: "n6", Transport: n.host()})
+		all[0].Know([]string{all[1].Addr(), apart.Addr()})
+		await(t, apart, "six nodes", func() bool { return count(apart) == 6 })
+	})
+}
+
 func TestANodeIsFoundAtItsNewAddress(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		n := newMemNet()

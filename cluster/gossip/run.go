@@ -47,10 +47,28 @@ func (g *Gossip) retry() time.Duration {
 		g.pushPull(g.addresses(members))
 		return retryInterval
 	}
-	if all, _ := g.table.lost(); len(all) > 0 {
+	if all := g.missing(members); len(all) > 0 {
 		g.pushPull([]string{all[rand.IntN(len(all))]})
 	}
 	return retryInterval * time.Duration(1+live/5)
+}
+
+// missing returns the addresses of dead members, and the seeds at which no member is
+// known. The seeds unite groups that formed apart after all addresses changed.
+func (g *Gossip) missing(members []Member) []string {
+	addrs, _ := g.table.lost()
+	taken := make(map[string]bool, len(members))
+	for _, m := range members {
+		taken[m.Gossip] = true
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, seed := range g.known {
+		if !taken[seed] {
+			addrs = append(addrs, seed)
+		}
+	}
+	return addrs
 }
 
 // countAlive counts the others.

@@ -8,9 +8,11 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/memberlist"
+	"golang.org/x/sys/unix"
 )
 
 // netTransport are gossip's UDP and TCP. Memberlist's own take 64 KB of new memory
@@ -46,7 +48,7 @@ func listenOn(host string, port int, log *slog.Logger) (*netTransport, error) {
 	if err != nil {
 		return nil, err
 	}
-	udp, err := net.ListenUDP("udp", &net.UDPAddr{IP: ip, Port: tcp.Addr().(*net.TCPAddr).Port})
+	udp, err := listenShared(&net.UDPAddr{IP: ip, Port: tcp.Addr().(*net.TCPAddr).Port})
 	if err != nil {
 		return nil, errors.Join(err, tcp.Close())
 	}
@@ -56,6 +58,21 @@ func listenOn(host string, port int, log *slog.Logger) (*netTransport, error) {
 	s.group.Go(s.receive)
 	s.group.Go(s.accept)
 	return s, nil
+}
+
+// listenShared lets discovery bind the broadcast address on the same port. The kernel
+// shares it only with the same user, and the TCP port still keeps a second daemon out.
+func listenShared(addr *net.UDPAddr) (*net.UDPConn, error) {
+	lc := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
+		var optErr error
+		err := raw.Control(func(fd uintptr) { optErr = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) })
+		return errors.Join(err, optErr)
+	}}
+	c, err := lc.ListenPacket(context.Background(), "udp", addr.String())
+	if err != nil {
+		return nil, err
+	}
+	return c.(*net.UDPConn), nil
 }
 
 func (s *netTransport) receive() {
