@@ -152,6 +152,7 @@ func (s *server) leadOnce(w http.ResponseWriter, r *http.Request, body *kept, re
 func (s *server) noLeader(local cluster.LocalStatus) error {
 	return fmt.Errorf("no manager leads the cluster, as far as this node hears: a majority of its managers (%s) has to be up and connected. "+
 		"Another node may hear more: ask there, and look at this one's network. "+
+		"If machines have new addresses, `dhow swarm join ADDRESS` with that of another manager reconnects this node. "+
 		"If most of them are lost for good, `dhow swarm init --force-new-cluster` on one that is left goes on with what it has; "+
 		"--stale reads what the nearest manager has: %w", s.managersByName(local), cluster.ErrNotLeader)
 }

@@ -24,7 +24,7 @@ func (ms *membership) authorize(p identity.Peer, proto string) error {
 	switch {
 	case proto == port.ProtoRaft && ms.isVoter(p.Node):
 		return nil // a demoted voter may have to vote for its own removal
-	case !known:
+	case !known && !ms.locator.vouchesFor(p, proto):
 		return fmt.Errorf("node %s is not of this cluster", p.Node)
 	case proto == port.ProtoRaft && role != stack.RoleManager:
 		return fmt.Errorf("node %s is no manager", p.Node)

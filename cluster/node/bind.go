@@ -15,6 +15,15 @@ import (
 // newRecord chooses the listen and advertise addresses and checks that the ports are
 // free. remote is the address of a node to join, or "".
 func (n *Node) newRecord(ctx context.Context, listen, advertise, remote string) (*memberRecord, error) {
+	m, err := n.chooseAddrs(ctx, listen, advertise, remote)
+	if err != nil {
+		return nil, err
+	}
+	return m, errors.Join(probeTCP(ctx, withPort(m.Gossip, m.Listen)), probeTCPAndUDP(ctx, m.Gossip))
+}
+
+// chooseAddrs returns a record with the listen, advertise and gossip addresses.
+func (n *Node) chooseAddrs(ctx context.Context, listen, advertise, remote string) (*memberRecord, error) {
 	m := &memberRecord{}
 	var err error
 	if m.Listen, err = listenAddr(listen); err != nil {
@@ -26,6 +35,12 @@ func (n *Node) newRecord(ctx context.Context, listen, advertise, remote string) 
 	}
 	if m.Advertise, err = n.advertiseAddr(ctx, m.Listen, bind, advertise, remote); err != nil {
 		return nil, err
+	}
+	if isHostName(m.Advertise) {
+		m.Name = m.Advertise
+		if m.Advertise, err = n.addrForName(ctx, m.Name, bind, remote); err != nil {
+			return nil, err
+		}
 	}
 	advertised, err := resolve(m.Advertise)
 	if err != nil {
@@ -40,7 +55,20 @@ func (n *Node) newRecord(ctx context.Context, listen, advertise, remote string) 
 	}
 	m.Own = isLocalAddr(hostOf(advertised))
 	m.Gossip = net.JoinHostPort(hostOf(bind), strconv.Itoa(n.cfg.GossipPort))
-	return m, errors.Join(probeTCP(ctx, bind), probeTCPAndUDP(ctx, m.Gossip))
+	return m, nil
+}
+
+// addrForName resolves an advertised name:port. If the name means only loopback on this
+// machine, it chooses the address as if none had been given.
+func (n *Node) addrForName(ctx context.Context, name, bind, remote string) (string, error) {
+	at, err := n.resolveOwnName(ctx, name, "")
+	if err != nil || at != "" {
+		return at, err
+	}
+	if at, err = n.advertiseAddr(ctx, bind, bind, "", remote); err != nil {
+		return "", fmt.Errorf("%s resolves to a loopback address here (see /etc/hosts), and %w", hostOf(name), err)
+	}
+	return withPort(at, name), nil
 }
 
 // advertiseAddr chooses the address that other nodes will dial.
@@ -103,7 +131,7 @@ func (m *memberRecord) gossipAdvertiseAddr(advertised string) string {
 
 // gossipBindAddr returns the address that gossip should bind now.
 func (m *memberRecord) gossipBindAddr() string {
-	if bind, err := resolve(m.Listen); err == nil {
+	if bind, err := m.resolve(m.Listen); err == nil {
 		return withPort(bind, m.Gossip)
 	}
 	return m.Gossip

@@ -30,11 +30,15 @@ func (ms *membership) runGossip(ctx context.Context) error {
 
 // gossipOnce runs gossip until ctx ends or the advertised address changes.
 func (ms *membership) gossipOnce(ctx context.Context, keys [][]byte) error {
+	ms.completeRecord(keys)
 	m := ms.record()
-	advertised := ms.advertised(m)
+	advertised, bind := ms.advertised(m), m.gossipBindAddr()
+	unchanged := func(now *memberRecord) bool {
+		return ms.advertised(now) == advertised && now.gossipBindAddr() == bind && now.Name == m.Name
+	}
 	g, err := gossip.Open(gossip.Config{
-		Node: ms.node, Bind: m.gossipBindAddr(), Advertise: m.gossipAdvertiseAddr(advertised), Keys: keys,
-		Meta: gossip.Meta{Addr: advertised, Hostname: ms.n.cfg.Facts.Hostname, Role: m.Role},
+		Node: ms.node, Bind: bind, Advertise: m.gossipAdvertiseAddr(advertised), Keys: keys,
+		Meta: gossip.Meta{Addr: advertised, Name: m.Name, Hostname: ms.n.cfg.Facts.Hostname, Role: m.Role},
 		Log:  ms.n.log.With("part", "gossip"),
 	})
 	if err != nil {
@@ -50,7 +54,7 @@ func (ms *membership) gossipOnce(ctx context.Context, keys [][]byte) error {
 	var watch sync.WaitGroup
 	watch.Go(func() {
 		defer cancel()
-		for sleep(inner, addrPollInterval) && ms.advertised(ms.record()) == advertised {
+		for sleep(inner, addrPollInterval) && unchanged(ms.record()) {
 		}
 	})
 	watch.Go(func() { ms.watchLeader(inner, g) })
@@ -66,6 +70,18 @@ func (ms *membership) gossipOnce(ctx context.Context, keys [][]byte) error {
 	ms.mu.Unlock()
 	ms.notify()
 	return errors.Join(err, g.Close())
+}
+
+// completeRecord stores what this node needs after its addresses have changed. Doing
+// so at each start of gossip covers the records of older releases too.
+func (ms *membership) completeRecord(keys [][]byte) {
+	err := ms.updateRecord(func(m *memberRecord) {
+		m.setDiscoveryKey(keys)
+		m.Interfaces = ms.n.interfacesOf(m)
+	})
+	if err != nil {
+		ms.log.Warn("prepare for a change of address", "error", err)
+	}
 }
 
 // addrPollInterval is how often the host's addresses are checked for changes.

@@ -24,7 +24,7 @@ func (n *Node) Init(ctx context.Context, opt cluster.InitOptions) (string, error
 		return "", fmt.Errorf("%s: %w", ms.identityProblem(), cluster.ErrInSwarm)
 	}
 	if opt.ForceNew {
-		return n.forceNew(ctx)
+		return n.forceNewAt(ctx, opt)
 	}
 	ms := n.current()
 	if ms.record() != nil {
@@ -37,6 +37,7 @@ func (n *Node) Init(ctx context.Context, opt cluster.InitOptions) (string, error
 	if m.DataPath, err = dataPath(opt.DataPath); err != nil {
 		return "", err
 	}
+	m.Interfaces = n.interfacesOf(m)
 	m.Cluster, m.Node, m.Role = ms.cluster, ms.node, stack.RoleManager
 	self := n.cfg.Facts
 	advertised := ms.advertised(m)
@@ -104,6 +105,8 @@ func (n *Node) Join(ctx context.Context, opt cluster.JoinOptions) error {
 	if m.DataPath, err = dataPath(opt.DataPath); err != nil {
 		return err
 	}
+	m.addSeeds(remotes)
+	m.Interfaces = n.interfacesOf(m)
 	p, err := n.requestAdmission(ctx, token, remotes, m, opt.Availability)
 	if err != nil {
 		return err
@@ -203,6 +206,7 @@ func postAdmission(ctx context.Context, token identity.Token, addr string, req c
 // finishJoining is the transition that installs the certificates and opens the new membership.
 func (n *Node) finishJoining(ctx context.Context, m *memberRecord, p cluster.Certificates) error {
 	m.Cluster, m.Node, m.Role = p.Cluster, p.Node, p.Role
+	m.setDiscoveryKey(p.Gossip)
 	for _, other := range p.Managers {
 		m.Managers = append(m.Managers, managerAddr{ID: other.ID, Addr: other.Addr, Gossip: other.Gossip})
 	}
@@ -220,6 +224,23 @@ func (n *Node) finishJoining(ctx context.Context, m *memberRecord, p cluster.Cer
 	}
 	n.log.Info("joined", "cluster", p.Cluster, "node", p.Node, "role", p.Role)
 	return n.startMembership(ctx, m)
+}
+
+// forceNewAt is forceNew with the addresses of opt.
+func (n *Node) forceNewAt(ctx context.Context, opt cluster.InitOptions) (string, error) {
+	if opt.Listen == fmt.Sprintf("0.0.0.0:%d", DefaultPort) { // clients send this unasked
+		opt.Listen = ""
+	}
+	if m := n.current().record(); m != nil && m.Role == stack.RoleManager {
+		if err := n.current().readdress(ctx, opt.Listen, opt.Advertise, opt.DataPath); err != nil {
+			return "", err
+		}
+	}
+	id, err := n.forceNew(ctx)
+	if err == nil {
+		n.current().awaitOwnAddr(ctx) // Docker's client prints the stored address next
+	}
+	return id, err
 }
 
 // forceNew makes this manager the only one, to recover from a lost quorum.

@@ -8,12 +8,12 @@ import (
 // listen resolves the listen address and opens the cluster port on it.
 func (ms *membership) listen() error {
 	m := ms.record()
-	at, err := resolve(m.Listen)
+	at, err := m.resolve(m.Listen)
 	if err == nil {
 		err = ms.port.Listen(at)
 	}
 	if err != nil {
-		err = fmt.Errorf("listen for other nodes on %s: %w", m.Listen, err)
+		err = fmt.Errorf("listen for other nodes on %s: %w; `dhow swarm join --listen-addr ADDRESS OTHER-NODE` sets another address", m.Listen, err)
 	}
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -30,8 +30,8 @@ func (ms *membership) listen() error {
 func (ms *membership) maintainListener(ctx context.Context) error {
 	last := ""
 	for {
-		at := ms.port.Addr()
-		if want, err := resolve(ms.record().Listen); at != nil && err == nil && !isWildcard(want) && want != at.String() {
+		at, m := ms.port.Addr(), ms.record()
+		if want, err := m.resolve(m.Listen); at != nil && err == nil && !sameListener(want, at.String()) {
 			if err := ms.port.CloseListener(); err != nil {
 				return err
 			}
@@ -57,6 +57,11 @@ func (ms *membership) maintainListener(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+}
+
+// sameListener compares two host:port. A listener on 0.0.0.0 reports its host as "::".
+func sameListener(a, b string) bool {
+	return a == b || isWildcard(a) && isWildcard(b) && withPort(a, b) == a
 }
 
 // problem explains why this node cannot take part in its cluster, or returns "".

@@ -29,6 +29,7 @@ type membership struct {
 	clone     bool   // this machine was refused when the membership opened
 	port      *port.Port
 	probes    *probes
+	locator   locator
 	inventory inventory    // covers all nodes while this one leads
 	fetches   imageFetches // image copies that the leader has requested
 
@@ -71,6 +72,7 @@ func (n *Node) openMembership(ctx context.Context, m *memberRecord) (_ *membersh
 		return nil, err
 	}
 	ms.clone = ms.standing() == refused
+	ms.locator.ms = ms
 	ms.port = port.New(port.Config{Node: ms.node, Identity: n.id, Resolver: ms, Authorize: ms.authorize, Log: n.log.With("part", "port")})
 	ms.probes = newProbes(ms)
 	ms.port.HandleHTTP(ms.handler())
@@ -84,7 +86,7 @@ func (n *Node) openMembership(ctx context.Context, m *memberRecord) (_ *membersh
 		}
 	}
 	client := dispatch.NewClient(dispatch.ClientConfig{
-		Node: ms.node, Cluster: ms.cluster, Dial: ms.dialSession, Managers: ms.managers, Local: ms.localLeader, Wake: ms.leaderChanged, Describe: ms.describe,
+		Node: ms.node, Cluster: ms.cluster, Dial: ms.dialSession, Managers: ms.locator.managers, Local: ms.localLeader, Wake: ms.leaderChanged, Describe: ms.describe,
 		Cache: filepath.Join(n.dir, "assignments.json"), Log: n.log.With("part", "session"),
 		Boot: n.cfg.Boot, Refused: n.machine.refuse,
 	})
@@ -245,6 +247,11 @@ func (ms *membership) startManager(m *cluster.Manager) {
 // startMemberLoops starts the loops that a solo node does not need.
 func (ms *membership) startMemberLoops() {
 	ms.group.Go(func() error { return ms.maintainListener(ms.ctx) })
+	ms.group.Go(func() error { return ms.followOwnName(ms.ctx) })
+	ms.group.Go(func() error { return ms.locator.run(ms.ctx) })
+	if ms.n.cfg.Discovery {
+		ms.group.Go(func() error { return ms.locator.announce(ms.ctx) })
+	}
 	ms.group.Go(func() error { return ms.detectRemoval(ms.ctx) })
 	ms.group.Go(ms.once(ms.ctx, standing.mayConnect, ms.runGossip))
 	ms.group.Go(ms.once(ms.ctx, standing.mayConnect, ms.probes.run))

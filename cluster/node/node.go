@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/netip"
 	"os"
@@ -71,6 +72,10 @@ type Config struct {
 	Tunnel Tunnel
 	// Ours reports whether an interface belongs to a container network. It may be nil.
 	Ours func(name string) bool
+	// Discovery lets a node that has lost its cluster broadcast on the local link.
+	Discovery bool
+	// LookupHost resolves a host name. Nil means the system's resolver.
+	LookupHost func(ctx context.Context, host string) ([]string, error)
 }
 
 // Node runs this machine as a member of a cluster.
@@ -107,6 +112,9 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	}
 	if cfg.GossipPort == 0 {
 		cfg.GossipPort = DefaultGossipPort
+	}
+	if cfg.LookupHost == nil {
+		cfg.LookupHost = net.DefaultResolver.LookupHost
 	}
 	cfg.Facts.Format = state.Format
 	n := &Node{cfg: cfg, log: cfg.Log, dir: filepath.Join(cfg.DataDir, "node"), transitions: make(chan transition), linksChanged: make(chan struct{}, 1), changed: make(chan struct{})}

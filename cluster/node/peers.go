@@ -8,54 +8,56 @@ import (
 	"slices"
 
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/discovery"
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Addr returns a node's cluster address. It tries gossip, then the state, then the
-// saved list of managers.
+// Addr returns the most likely address of a node's cluster port.
 func (ms *membership) Addr(node string) (string, error) {
-	if g := ms.currentGossip(); g != nil {
-		if m, ok := g.Member(node); ok && m.Meta.Addr != "" {
-			return m.Meta.Addr, nil
-		}
+	addrs := ms.candidates(node)
+	if len(addrs) == 0 {
+		return "", fmt.Errorf("the address of node %s is not known", node)
 	}
-	for _, p := range ms.peers() {
-		if p.ID == node && p.Addr != "" {
-			return p.Addr, nil
-		}
-	}
-	if m := ms.record(); m != nil {
-		for _, c := range m.Managers {
-			if c.ID == node {
-				return c.Addr, nil
-			}
-		}
-	}
-	return "", fmt.Errorf("the address of node %s is not known", node)
+	return addrs[0], nil
 }
 
-// Others returns a node's fallback addresses, so that wrong gossip cannot keep nodes
-// from reaching the address in the state.
-func (ms *membership) Others(node string) (out []string) {
-	first, err := ms.Addr(node)
-	if err != nil {
-		return nil
-	}
-	add := func(addr string) {
-		if addr != "" && addr != first && !slices.Contains(out, addr) {
-			out = append(out, addr)
-		}
-	}
+// Others returns the addresses to try if a node does not answer at Addr.
+func (ms *membership) Others(node string) []string {
+	addrs := ms.candidates(node)
+	return addrs[min(len(addrs), 1):]
+}
+
+// candidates returns all addresses that a node may have. The one that the leader has
+// accepted comes first, so that neither a clone nor wrong gossip can displace it.
+func (ms *membership) candidates(node string) []string {
+	var addrs []string
 	for _, p := range ms.peers() {
 		if p.ID == node {
-			add(p.Addr)
+			addrs = append(addrs, p.Addr)
 		}
 	}
 	if m := ms.record(); m != nil {
 		for _, c := range m.Managers {
 			if c.ID == node {
-				add(c.Addr)
+				addrs = append(addrs, c.Addr)
 			}
+		}
+	}
+	if g := ms.currentGossip(); g != nil {
+		if m, ok := g.Member(node); ok {
+			addrs = append(addrs, m.Meta.Addr)
+		}
+	}
+	book := &ms.locator.book
+	return distinct(slices.Concat(addrs, book.Addrs(node, discovery.Direct), book.Addrs(node, discovery.Relayed)))
+}
+
+// distinct drops empty and repeated strings from a short list, and keeps the order.
+func distinct(list []string) []string {
+	var out []string
+	for _, s := range list {
+		if s != "" && !slices.Contains(out, s) {
+			out = append(out, s)
 		}
 	}
 	return out
@@ -138,11 +140,11 @@ func (ms *membership) managers() []string {
 // user gave applies as long as the host still has it.
 func (ms *membership) advertised(m *memberRecord) string {
 	if m.Advertise != "" {
-		if at, err := resolve(m.Advertise); err == nil && (!m.Own || isLocalAddr(hostOf(at))) {
+		if at, err := m.resolve(m.Advertise); err == nil && (!m.Own || isLocalAddr(hostOf(at))) {
 			return at
 		}
 	}
-	if at, err := resolve(m.Listen); err == nil && !isWildcard(at) && isLocalAddr(hostOf(at)) {
+	if at, err := m.resolve(m.Listen); err == nil && !isWildcard(at) && isLocalAddr(hostOf(at)) {
 		return at
 	}
 	for _, c := range m.Managers {

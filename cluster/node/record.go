@@ -29,6 +29,14 @@ type memberRecord struct {
 	Leaving   bool          `json:"leaving,omitempty"`   // a leave must still delete the cluster's data
 	Removed   bool          `json:"removed,omitempty"`   // the cluster has removed this node
 	Force     bool          `json:"force,omitempty"`     // recover from a lost quorum as the only manager
+
+	// These let nodes find each other after addresses have changed. Copies of a record
+	// share them, so they are replaced and never modified.
+	Name         string            `json:"name,omitempty"`       // name:port that Advertise is resolved from
+	Names        map[string]string `json:"names,omitempty"`      // Name of other managers, by ID
+	Seeds        []string          `json:"seeds,omitempty"`      // host:port given to `swarm join`
+	Interfaces   map[string]string `json:"interfaces,omitempty"` // by IP address in Listen, Advertise and DataPath: the interface that had it
+	DiscoveryKey []byte            `json:"discoveryKey,omitempty"`
 }
 
 // managerAddr is the last known address of a manager.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/discovery"
 	"github.com/dhow-project/dhow/cluster/port"
 	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/runtime"
@@ -75,6 +76,8 @@ func (ms *membership) handler() http.Handler {
 		serveAsLeader(ms, w, r, wantedImages)
 	})
 	mux.HandleFunc("POST "+fetchPath, ms.handleFetch)
+	mux.HandleFunc("POST "+addressesPath, ms.locator.handleExchange)
+	mux.HandleFunc("POST "+tokenPath, ms.handleToken)
 	ms.handleAttachments(mux)
 	handleStartOrder(mux, ms)
 	mux.HandleFunc("POST "+portsPath, ms.handlePorts)
@@ -263,6 +266,7 @@ func (ms *membership) callLeaderOnce(ctx context.Context, path string, req, resp
 				break
 			}
 			id = other.Leader
+			ms.locator.learn(id, other.Addr, discovery.Relayed)
 		}
 	}
 	return last

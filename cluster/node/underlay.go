@@ -36,7 +36,7 @@ func dataPath(s string) (string, error) {
 func (ms *membership) dataAddr(m *memberRecord) string {
 	switch a, err := netip.ParseAddr(m.DataPath); {
 	case m.DataPath != "" && err == nil:
-		return a.String()
+		return m.current(a.String())
 	case m.DataPath != "":
 		at, _ := interfaceAddr(m.DataPath) // "": it has none at the moment
 		return at

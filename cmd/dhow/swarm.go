@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -31,7 +32,7 @@ type placeFlags struct{ listen, advertise, dataPath, availability string }
 func (f *placeFlags) register(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&f.listen, "listen-addr", "0.0.0.0:"+clusterPort, "`ADDRESS[:PORT]` or interface to listen on for other nodes")
-	fl.StringVar(&f.advertise, "advertise-addr", "", "`ADDRESS[:PORT]` or interface where other nodes reach this one")
+	fl.StringVar(&f.advertise, "advertise-addr", "", "`ADDRESS[:PORT]`, host name or interface where other nodes reach this one")
 	fl.StringVar(&f.dataPath, "data-path-addr", "", "`ADDRESS` or interface for traffic between containers (default: --advertise-addr)")
 	fl.StringVar(&f.availability, "availability", "active", "of this node for tasks: active, pause or drain")
 	mustComplete(c.RegisterFlagCompletionFunc("availability", cobra.FixedCompletions([]string{"active", "pause", "drain"}, cobra.ShellCompDirectiveNoFileComp)))
@@ -174,18 +175,27 @@ func (a *app) printJoin(ctx context.Context, c *client.Client, role string) erro
 	if err != nil {
 		return err
 	}
-	addr := ""
-	if n, err := c.Node(ctx, info.Swarm.NodeID, client.Reading{}); err == nil && n.ManagerStatus != nil {
-		addr = n.ManagerStatus.Addr
-	}
-	for _, m := range info.Swarm.RemoteManagers {
-		if addr == "" {
-			addr = m.Addr // this node is a worker: any manager will do
-		}
-	}
+	addr := joinAddr(ctx, c, info.Swarm)
 	token := map[string]string{"worker": sw.JoinTokens.Worker, "manager": sw.JoinTokens.Manager}[role]
 	fmt.Fprintf(a.out, "To add a %s, run on it:\n\n    dhow swarm join --token %s %s\n\n", role, token, addr)
 	return nil
+}
+
+// joinAddr returns the present address of a manager. A manager knows its own best. A
+// worker picks one that the leader reaches, because another may have moved.
+func joinAddr(ctx context.Context, c *client.Client, info swarm.Info) string {
+	if i := slices.IndexFunc(info.RemoteManagers, func(m swarm.Peer) bool { return m.NodeID == info.NodeID }); i >= 0 {
+		return info.RemoteManagers[i].Addr
+	}
+	addr := ""
+	for _, m := range info.RemoteManagers {
+		n, err := c.Node(ctx, m.NodeID, client.Reading{})
+		if err == nil && n.ManagerStatus != nil && n.ManagerStatus.Reachability == swarm.ReachabilityReachable {
+			return n.ManagerStatus.Addr
+		}
+		addr = m.Addr
+	}
+	return addr
 }
 
 func swarmJoinCmd(a *app) *cobra.Command {
@@ -194,8 +204,13 @@ func swarmJoinCmd(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use: "join ADDRESS[:PORT]...", Short: "Make this node part of a cluster", Args: cobra.MinimumNArgs(1),
 		Long: `Make this node part of a cluster, as a worker or a manager: the token says which. Any manager's
-address will do, several may be given. Stacks of this node's own must have been taken down.`,
-		Example: "  dhow swarm join --token DHOWTKN-1-... 10.0.0.1:2377",
+address will do, several may be given. Stacks of this node's own must have been taken down.
+
+On a node that is already a member, it looks for the node's cluster at the addresses. Use this when
+machines have new addresses and do not find each other. It needs no token. The node keeps its ID,
+role, availability, tasks and volumes; the address flags that you give replace its earlier ones.`,
+		Example: "  dhow swarm join --token DHOWTKN-1-... 10.0.0.1:2377\n  dhow swarm join --token DHOWTKN-1-... --advertise-addr n2.example.com n1.example.com\n" +
+			"  dhow swarm join 10.0.5.1 10.0.5.2     on a member: the others are there now",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := swarm.JoinRequest{AdvertiseAddr: place.advertise, DataPathAddr: place.dataPath,
 				RemoteAddrs: args, JoinToken: strings.Join(strings.Fields(token), ""), Availability: swarm.NodeAvailability(place.availability)}
@@ -216,10 +231,11 @@ func (a *app) swarmJoin(ctx context.Context, req swarm.JoinRequest) error {
 		return err
 	}
 	info, err := c.Info(ctx)
+	member := info.Swarm.LocalNodeState != swarm.LocalNodeStateInactive
 	switch {
 	case err != nil:
 		return err
-	case info.Swarm.LocalNodeState != swarm.LocalNodeStateInactive:
+	case member:
 		err = c.RejoinSwarm(ctx, req)
 	case req.JoinToken == "":
 		return hinted{usagef("--token is missing"), "dhow swarm join-token worker     on a manager"}
@@ -237,6 +253,11 @@ func (a *app) swarmJoin(ctx context.Context, req swarm.JoinRequest) error {
 		role = "manager"
 	}
 	fmt.Fprintf(a.out, "This node is part of the cluster, as a %s.\n", role)
+	if member {
+		if _, err := c.Node(ctx, info.Swarm.NodeID, client.Reading{}); err != nil {
+			fmt.Fprintln(a.out, "No leader answers yet. Start the other managers, or repeat this command with their addresses.")
+		}
+	}
 	return nil
 }
 

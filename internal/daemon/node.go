@@ -146,7 +146,7 @@ func (n *node) openCluster(ctx context.Context) (err error) {
 	self.Version, self.EngineLabels, self.Generic = n.cfg.Version, n.cfg.Labels, n.cfg.Generic
 	log := n.cfg.Log.With("part", "cluster")
 	n.cluster, err = member.Open(ctx, member.Config{
-		DataDir: n.cfg.DataDir, Facts: self, Log: log, GossipPort: n.cfg.GossipPort,
+		DataDir: n.cfg.DataDir, Facts: self, Log: log, GossipPort: n.cfg.GossipPort, Discovery: true,
 		Hardware: hardware(os.DirFS("/sys"), interfaces), Boot: bootID(n.cfg.RunDir),
 		Manager: cluster.Config{
 			Log: log, Subnets: subnets{pools: pools, avoid: n.links.Avoid}, Images: n.images, Resolver: n.images, Volumes: volumeNames{n.volumes}, Host: newHostCheck(),
