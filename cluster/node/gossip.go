@@ -2,7 +2,7 @@ package node
 
 import (
 	"context"
-	"errors"
+	"net"
 	"sync"
 	"time"
 
@@ -58,18 +58,21 @@ func (ms *membership) gossipOnce(ctx context.Context, keys [][]byte) error {
 		}
 	})
 	watch.Go(func() { ms.watchLeader(inner, g) })
-	err = g.Run(inner)
+	_ = g.Run(inner) // it returns only the error of its context
 	cancel()
 	watch.Wait()
 	if ctx.Err() != nil {
 		return ctx.Err() // membership.close closes g
+	}
+	if old := hostOf(advertised); !isLocalAddr(old) {
+		ms.port.DropLocal(net.ParseIP(old))
 	}
 	ms.log.Info("this machine has another address", "before", advertised, "now", ms.advertised(ms.record()))
 	ms.mu.Lock()
 	ms.gossip = nil
 	ms.mu.Unlock()
 	ms.notify()
-	return errors.Join(err, g.Close())
+	return g.Close()
 }
 
 // completeRecord stores what this node needs after its addresses have changed. Doing

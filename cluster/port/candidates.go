@@ -104,3 +104,13 @@ func (p *Port) Identify(ctx context.Context, addr string) (identity.Peer, error)
 	c.Close()
 	return peer, nil
 }
+
+// DropLocal closes the connections from a local IP address that the machine has lost.
+// The watchdog misses them: the kernel sends nothing, so no acknowledgement is due.
+func (p *Port) DropLocal(ip net.IP) {
+	for _, c := range p.openConns() {
+		if local, ok := c.raw.LocalAddr().(*net.TCPAddr); ok && local.IP.Equal(ip) {
+			c.abort()
+		}
+	}
+}
