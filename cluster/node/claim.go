@@ -80,7 +80,7 @@ func (ms *membership) standingContacts() []contact {
 	if addr, err := resolve(ms.record().Advertise); err == nil {
 		out = append(out, contact{ms.node, addr})
 	}
-	for _, id := range ms.managers() {
+	for _, id := range ms.locator.managers() {
 		first, _ := ms.Addr(id) // pollStanding skips an empty address
 		for _, addr := range append(ms.Others(id), first) {
 			out = append(out, contact{id, addr})

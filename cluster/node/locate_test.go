@@ -93,8 +93,8 @@ func TestAWorkerFindsALeaderThatJoinedWhileItWasOff(t *testing.T) {
 }
 
 func TestDockersJoinStillRefusesAMember(t *testing.T) {
-	n := &Node{membership: &membership{member: &memberRecord{}}}
-	if err := n.Join(t.Context(), cluster.JoinOptions{}); !errors.Is(err, errAlreadyMember) {
+	_, worker := managerAndWorker(t)
+	if err := worker.node.Join(t.Context(), cluster.JoinOptions{}); !errors.Is(err, errAlreadyMember) {
 		t.Error(err)
 	}
 }

@@ -61,9 +61,12 @@ func (l *locator) meet(ctx context.Context, remote, token string) error {
 	}
 	if peer.Role == stack.RoleManager {
 		l.introduce(peer.Node)
-		if token != "" {
-			err = post(ctx, l.ms.port.HTTPClient(peer.Node), "http://"+peer.Node+tokenPath, token, &struct{}{})
-		}
+	}
+	if !l.ms.standing().mayConnect() {
+		return nil // claimNode asks at the learned address
+	}
+	if peer.Role == stack.RoleManager && token != "" {
+		err = post(ctx, l.ms.port.HTTPClient(peer.Node), "http://"+peer.Node+tokenPath, token, &struct{}{})
 	}
 	if err == nil {
 		err = l.exchange(ctx, peer.Node)
