@@ -12,6 +12,8 @@
 //	AddVoter, Remove, ...  members.go     who takes part, and who leads
 //	Save, Restore          snapshot.go    the whole state out and in; archive.go has the format
 //	Recover                recover.go     offline, when a majority is lost
+//	Obstacles              audit.go       a disk that was put back to an old copy does not vote
+//	Diverged, Discard      diverge.go     when such disks have elected a leader all the same
 //
 //	raft ── guard ── Config.WrapLog ── store ── raft-wal    entries
 //	     └─ guard ── vote                                   terms and votes
@@ -20,6 +22,7 @@
 //	DIR/          0700
 //	  lock        held while the log is open
 //	  mark        index of the last command that was applied, written without waiting for the disk
+//	  generations.json  how far each manager's disk is known to have come
 //	  raft/       log segments (raft-wal)
 //	  raft/vote   the current term, and for whom this node voted
 //	  raft/snapshots/

@@ -19,6 +19,8 @@ type files struct {
 	vote  *vote
 	guard *guard // over store and vote: what raft uses
 	snaps raft.SnapshotStore
+
+	generations *generations
 }
 
 // open opens all, or makes what is new. After an error, close closes what is open.
@@ -27,9 +29,20 @@ func (f *files) open(cfg Config) error {
 	if f.lock, err = lockDir(cfg.Dir); err != nil {
 		return err
 	}
+	if err := finishDiscard(cfg.Dir); err != nil {
+		return fmt.Errorf("discard the log: %w", err)
+	}
+	if f.generations, err = openGenerations(cfg.Dir, cfg.ID, cfg.Log); err != nil {
+		return err
+	}
 	if f.mark, err = openMark(filepath.Join(cfg.Dir, "mark")); err != nil {
 		return err
 	}
+	return f.openRaft(cfg)
+}
+
+// openRaft opens the entries, the vote and the snapshots.
+func (f *files) openRaft(cfg Config) (err error) {
 	dir := filepath.Join(cfg.Dir, "raft")
 	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) && f.mark.index > 0 {
 		return fmt.Errorf("directory raft is missing although %d commands have been stored in it; put it back, or remove %s to start with nothing", f.mark.index, cfg.Dir)

@@ -32,10 +32,10 @@ type guard struct {
 	silent  func(bool)
 	leading func() bool
 
-	unfit   atomic.Int64 // Unix nanoseconds until which it does not stand for election
-	cut     atomic.Bool  // the end of the log was cut off and is not written anew
-	lied    atomic.Bool  // a term that raft goes by is not stored; the log is being closed
-	written atomic.Bool  // the last write succeeded; to say changes only
+	unfit  atomic.Int64          // Unix nanoseconds until which it does not stand for election
+	cut    atomic.Bool           // the end of the log was cut off and is not written anew
+	lied   atomic.Bool           // a term that raft goes by is not stored; the log is being closed
+	failed atomic.Pointer[error] // of the last write of entries; nil if it succeeded
 }
 
 const (
@@ -45,9 +45,15 @@ const (
 )
 
 func newGuard(logs raft.LogStore, stable raft.StableStore, log *slog.Logger) *guard {
-	g := &guard{logs: logs, stable: stable, log: log, silent: func(bool) {}, leading: func() bool { return false }}
-	g.written.Store(true)
-	return g
+	return &guard{logs: logs, stable: stable, log: log, silent: func(bool) {}, leading: func() bool { return false }}
+}
+
+// failure returns the error of the last write of entries, or nil.
+func (g *guard) failure() error {
+	if err := g.failed.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // fit reports whether this manager's disk allows it to lead.
@@ -76,13 +82,13 @@ func (g *guard) watched(write func() error) error {
 func (g *guard) result(err error) error {
 	if err == nil {
 		g.unfit.Store(0)
-		if !g.written.Swap(true) {
+		if g.failed.Swap(nil) != nil {
 			g.log.Info("log can be written again")
 		}
 		return nil
 	}
 	g.unfit.Store(time.Now().Add(excused).UnixNano())
-	if g.written.Swap(false) {
+	if g.failed.Swap(&err) == nil {
 		g.log.Error("log cannot be written: this manager stores nothing until it can; is the disk full?", "error", err)
 	}
 	return err

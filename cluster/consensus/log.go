@@ -27,6 +27,10 @@ type Config struct {
 	// this node. A log that exists is opened as it is.
 	Join bool
 
+	// Witness returns the highest index that nodes outside the log have seen, as far as
+	// they answer before ctx ends. It may be nil.
+	Witness func(ctx context.Context) uint64
+
 	// WrapLog, when set, wraps the store of log entries, to encrypt them for
 	// example. It gets the durable store and returns the one to use.
 	WrapLog func(raft.LogStore) raft.LogStore
@@ -41,9 +45,13 @@ type Log struct {
 	raft   *raft.Raft
 	trans  raft.Transport
 	net    *transport // trans, when there is a Stream; else nil
+	audit  *auditor   // nil without a Stream
 	fsm    *fsm
 	files  files
 	closed chan struct{} // closed by Close
+
+	diverged    chan struct{} // see Diverged
+	divergeOnce sync.Once
 
 	running atomic.Pointer[raft.Raft] // raft once it runs, for who may ask before
 	silent  atomic.Bool               // the disk does not answer: to the others this manager is dead
@@ -152,6 +160,9 @@ func (l *Log) Close() error {
 		ctx, cancel := context.WithTimeout(context.Background(), closing)
 		_ = l.Transfer(ctx) // nobody may be there to take it: the others elect when they are
 		cancel()
+	}
+	if l.audit != nil && l.Leader() != "" {
+		l.audit.farewell()
 	}
 	return l.stop()
 }

@@ -31,7 +31,7 @@ func Open(cfg Config) (*Log, error) {
 
 func open(cfg Config) (*Log, error) {
 	cfg = cfg.withDefaults()
-	l := &Log{cfg: cfg, closed: make(chan struct{}), changed: make(chan struct{}), members: make(chan struct{}, 1)}
+	l := &Log{cfg: cfg, closed: make(chan struct{}), diverged: make(chan struct{}), changed: make(chan struct{}), members: make(chan struct{}, 1)}
 	if err := l.files.open(cfg); err != nil {
 		return nil, errors.Join(err, l.files.close())
 	}
@@ -69,7 +69,8 @@ func (l *Log) start() error {
 		mem.Connect(mem.LocalAddr(), mem)
 		l.trans = mem
 	} else {
-		l.net = newTransport(l.cfg.ID, l.cfg.Stream, newLogger(l.cfg.Log), f.guard.fit)
+		l.audit = newAuditor(l)
+		l.net = newTransport(l.cfg.ID, l.cfg.Stream, newLogger(l.cfg.Log), f.guard.fit, l.audit)
 		l.trans = l.net
 		f.guard.silent = l.fallSilent
 	}
@@ -88,6 +89,9 @@ func (l *Log) start() error {
 	}
 	l.running.Store(l.raft)
 	l.watch()
+	if l.audit != nil {
+		l.audit.start()
+	}
 	if l.alone() {
 		return l.lead()
 	}

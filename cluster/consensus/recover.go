@@ -29,6 +29,9 @@ func (f *files) recover(cfg Config) error {
 	if err := f.verify(m); err != nil {
 		return err
 	}
+	if f.store.last == 0 && m.loaded == 0 {
+		return errors.New("this manager has no copy of the state; use another one")
+	}
 	m.loaded = 0 // raft loads all of it again, from the snapshot on
 	l := &Log{cfg: cfg}
 	_, trans := raft.NewInmemTransport(raft.ServerAddress(cfg.ID))

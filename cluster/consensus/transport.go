@@ -24,8 +24,12 @@ type transport struct {
 	layer *layer
 	fit   func() bool // whether this node may stand for election
 
-	mu    sync.Mutex
-	peers map[raft.ServerID]contact // guarded by mu
+	audit    *auditor
+	screened chan raft.RPC // the calls that audit lets through
+
+	mu       sync.Mutex
+	peers    map[raft.ServerID]contact // guarded by mu
+	compared map[raft.ServerID]uint64  // guarded by mu; the term in which a follower's log was last compared
 }
 
 // contact is what this node, as leader of a term, knows of another.
@@ -36,14 +40,42 @@ type contact struct {
 	match uint64    // its log equals this node's up to here
 }
 
-func newTransport(id string, s Stream, log hclog.Logger, fit func() bool) *transport {
+func newTransport(id string, s Stream, log hclog.Logger, fit func() bool, audit *auditor) *transport {
 	l := newLayer(id, s)
 	// One call at a time to each follower: answers then come in the order of what
 	// they answer, and many commands go in one call anyway.
 	n := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: l, Logger: log, MaxPool: pooled, MaxRPCsInFlight: 1, Timeout: callTimeout,
 	})
-	return &transport{NetworkTransport: n, layer: l, fit: fit, peers: map[raft.ServerID]contact{}}
+	return &transport{
+		NetworkTransport: n, layer: l, fit: fit, audit: audit, screened: make(chan raft.RPC),
+		peers: map[raft.ServerID]contact{}, compared: map[raft.ServerID]uint64{},
+	}
+}
+
+// Consumer returns the calls that raft is to answer.
+func (t *transport) Consumer() <-chan raft.RPC { return t.screened }
+
+// compareLogs checks a follower's log once in each term, and again after a failed
+// call, because the follower may have restarted with another disk.
+func (t *transport) compareLogs(id raft.ServerID, term uint64) error {
+	t.mu.Lock()
+	done := t.compared[id] == term
+	t.mu.Unlock()
+	if done {
+		return nil
+	}
+	if err := t.audit.mayReplicate(string(id), term); err != nil {
+		return err
+	}
+	t.setCompared(id, term)
+	return nil
+}
+
+func (t *transport) setCompared(id raft.ServerID, term uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.compared[id] = term
 }
 
 // Close ends all connections.
@@ -55,8 +87,14 @@ func (t *transport) Close() error {
 
 // AppendEntries sends entries, or a heartbeat, and notes the answer.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if args.PrevLogEntry > 0 || len(args.Entries) > 0 { // a heartbeat never waits
+		if err := t.compareLogs(id, args.Term); err != nil {
+			return err
+		}
+	}
 	sent := time.Now()
 	if err := t.NetworkTransport.AppendEntries(id, target, args, resp); err != nil {
+		t.setCompared(id, 0)
 		return err
 	}
 	if resp.Success {
@@ -71,8 +109,12 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 
 // InstallSnapshot sends a whole state and notes the answer.
 func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if err := t.compareLogs(id, args.Term); err != nil {
+		return err
+	}
 	sent := time.Now()
 	if err := t.NetworkTransport.InstallSnapshot(id, target, args, resp, data); err != nil {
+		t.setCompared(id, 0)
 		return err
 	}
 	if resp.Success {
@@ -116,21 +158,29 @@ func (t *transport) contact(id raft.ServerID, term uint64) contact {
 
 // RequestPreVote asks for a vote on trial.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.ask(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
+	return t.ask(id, func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
 }
 
 // RequestVote asks for a vote.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.ask(func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
+	return t.ask(id, func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
 }
 
-// ask makes a call once more for each kept connection that may have died
-// unnoticed, as when the other was restarted: a lost question would cost an
-// election timeout. A node that could not lead does not ask.
-func (t *transport) ask(call func() error) error {
+// ask requests a vote, unless this manager could not or must not lead.
+func (t *transport) ask(id raft.ServerID, call func() error) error {
+	if err := t.audit.mayAsk(string(id)); err != nil {
+		return err
+	}
 	if !t.fit() {
 		return errUnfit
 	}
+	return redial(call)
+}
+
+// redial makes a call once more for each kept connection that may have died
+// unnoticed, as when the other was restarted: a lost question would cost an
+// election timeout.
+func redial(call func() error) error {
 	start := time.Now()
 	for i := 0; ; i++ {
 		err := call()
