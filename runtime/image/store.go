@@ -136,13 +136,18 @@ func open(c Config) (*Store, error) {
 	return s, nil
 }
 
+var errLocked = fmt.Errorf("another daemon uses this directory: %w", runtime.ErrConflict)
+
 // openDatabases opens both with fsync on: what a pull or load has reported is
 // on disk, and power loss cannot corrupt them. Containers do not write here.
 func (s *Store) openDatabases() error {
 	dir := s.cfg.DataDir
+	if err := verifyDatabases(dir); err != nil {
+		return err
+	}
 	db, err := bolt.Open(filepath.Join(dir, "meta.db"), 0o600, &bolt.Options{Timeout: lockTimeout, NoFreelistSync: true, FreelistType: bolt.FreelistMapType})
 	if errors.Is(err, bolterrors.ErrTimeout) {
-		return fmt.Errorf("another daemon uses this directory: %w", runtime.ErrConflict)
+		return errLocked
 	}
 	if err != nil {
 		return fmt.Errorf("open meta.db: %w", err)

@@ -1,21 +1,18 @@
 package worker
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 
 	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/containerd/errdefs"
 	"github.com/moby/buildkit/util/bklog"
-	bolt "go.etcd.io/bbolt"
 
+	"github.com/dhow-project/dhow/internal/boltfile"
 	"github.com/dhow-project/dhow/runtime/build"
 	"github.com/dhow-project/dhow/runtime/image/lend"
 )
@@ -32,7 +29,7 @@ const (
 func resetIfCorrupt(dir string) (fresh bool, err error) {
 	missing := 0
 	for _, name := range []string{recordsFile, linksFile, historyFile} {
-		err := verifyDB(filepath.Join(dir, name))
+		err := boltfile.Verify(filepath.Join(dir, name), 0)
 		if errors.Is(err, fs.ErrNotExist) {
 			missing++
 			continue
@@ -56,43 +53,6 @@ func clearCache(dir string) error {
 		}
 	}
 	return err
-}
-
-// verifyDB reads a whole database. Corruption shows as an error, a panic or a memory fault.
-func verifyDB(path string) (err error) {
-	if _, err := os.Stat(path); err != nil {
-		return err
-	}
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if r := recover(); r != nil {
-			err = fmt.Errorf("%v", r)
-		}
-	}()
-	// Opened for writing it would look for free pages, in a goroutine whose panic ends the program.
-	db, err := bolt.Open(path, 0o600, &bolt.Options{ReadOnly: true})
-	if err != nil {
-		return err
-	}
-	defer db.Close() //nolint:errcheck // it was only read
-	return db.View(func(tx *bolt.Tx) error {
-		return tx.ForEach(func(_ []byte, b *bolt.Bucket) error { return readAll(b) })
-	})
-}
-
-func readAll(b *bolt.Bucket) error {
-	var last []byte
-	return b.ForEach(func(k, v []byte) error {
-		if last != nil && bytes.Compare(last, k) >= 0 {
-			return errors.New("keys are out of order")
-		}
-		last = k
-		if v != nil {
-			_ = bytes.Count(v, []byte{0}) // reads it
-			return nil
-		}
-		return readAll(b.Bucket(k))
-	})
 }
 
 // deleteLeases releases everything that the image store holds for a deleted cache.
