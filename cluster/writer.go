@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"path/filepath"
 
 	"github.com/dhow-project/dhow/cluster/consensus"
 	"github.com/dhow-project/dhow/cluster/state"
@@ -86,16 +84,10 @@ func leadership(err error) error {
 	return err
 }
 
-// fullError is an ErrLeaderLost caused by a full disk. Its message starts with the remedy.
+// fullError is an ErrLeaderLost caused by a full disk. Its message omits the change of
+// leader, which is only a consequence.
 type fullError struct{ err error }
 
-func (e *fullError) Error() string {
-	where := ""
-	var path *fs.PathError
-	if errors.As(e.err, &path) {
-		where = " of " + filepath.Dir(path.Path)
-	}
-	return fmt.Sprintf("the disk%s is full: free space there; %v", where, consensus.ErrOutcomeUnknown)
-}
+func (e *fullError) Error() string { return e.err.Error() }
 
 func (e *fullError) Unwrap() []error { return []error{ErrLeaderLost, e.err} }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/internal/durable"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -74,7 +75,7 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 // wordsOf are err's words without the sentinel at their end where the HTTP
 // status says the same: "port 80 is in use: conflict".
 func wordsOf(err error) string {
-	msg := err.Error()
+	msg := durable.Explain(err)
 	for _, kind := range []error{runtime.ErrConflict, runtime.ErrInvalid, runtime.ErrForbidden, runtime.ErrUnavailable, cluster.ErrInSwarm} {
 		if errors.Is(err, kind) {
 			msg = strings.TrimSuffix(msg, ": "+kind.Error())

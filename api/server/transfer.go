@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/registry"
 
 	"github.com/dhow-project/dhow/api"
+	"github.com/dhow-project/dhow/internal/durable"
 	"github.com/dhow-project/dhow/runtime"
 )
 
@@ -88,10 +89,11 @@ func (m *messages) end(err error) error {
 		return err
 	}
 	if err != nil {
+		text := durable.Explain(err)
 		m.send(struct {
 			Error  *jsonstream.Error `json:"errorDetail"`
 			Legacy string            `json:"error"`
-		}{&jsonstream.Error{Message: err.Error()}, err.Error()})
+		}{&jsonstream.Error{Message: text}, text})
 	}
 	_ = m.out.Close() // the client has gone: nobody is left to tell
 	return nil

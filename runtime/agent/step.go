@@ -5,6 +5,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/dhow-project/dhow/internal/durable"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -191,7 +192,7 @@ func status(t stack.Task, c *runtime.Container) stack.TaskStatus {
 // another one, though the node goes on trying.
 func unstarted(t stack.Task, c *runtime.Container, err error, given bool) stack.TaskStatus {
 	st := status(t, c)
-	st.Message = err.Error()
+	st.Message = durable.Explain(err)
 	if t.Desired != stack.DesiredRun || c != nil && c.State.Status != runtime.Created && (!over(c) || !owed(t)) {
 		return st
 	}
