@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"log/slog"
 	"time"
 
@@ -36,6 +37,12 @@ type Config struct {
 	SealKeys func() ([]byte, error) // exports the keys of Seal for another manager
 	Liveness Liveness               // nil: no node is ever marked down
 	Duties   []Duty                 // further work for the leader
+
+	// Witness returns the highest index of the state that other nodes have seen. It may be nil.
+	Witness func(context.Context) uint64
+
+	// DiskProblems lists this node's full disks, which it may be unable to store. It may be nil.
+	DiskProblems func() []string
 
 	// For the leader's loop.
 

@@ -18,6 +18,7 @@ type Duty func(ctx context.Context) error
 func (m *Manager) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return m.followSettings(ctx) })
+	g.Go(func() error { return m.yieldIfDiverged(ctx) })
 	g.Go(func() error { return m.leadEachTerm(ctx) })
 	return g.Wait()
 }

@@ -57,7 +57,7 @@ func Open(cfg Config) (*Manager, error) {
 		cfg.Seal, cfg.SealKeys = ring, ring.Export
 	}
 	store := state.New()
-	raft, err := consensus.Open(consensus.Config{Dir: dir, ID: id.Node, Store: store, Log: cfg.Log, Stream: cfg.Stream, Join: cfg.Join})
+	raft, err := consensus.Open(consensus.Config{Dir: dir, ID: id.Node, Store: store, Log: cfg.Log, Stream: cfg.Stream, Join: cfg.Join, Witness: cfg.Witness})
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +68,9 @@ func Open(cfg Config) (*Manager, error) {
 	if !m.raft.Leading() {
 		return m, nil // the leader, once there is one, writes what is missing
 	}
-	if err := m.bootstrap(context.Background()); err != nil && !errors.Is(err, ErrNotLeader) {
+	err = m.bootstrap(context.Background())
+	later := errors.Is(err, ErrNotLeader) || errors.Is(err, ErrLeaderLost) && m.Known() // every term repeats it
+	if err != nil && !later {
 		return nil, fmt.Errorf("bootstrap cluster: %w", errors.Join(err, m.raft.Close()))
 	}
 	return m, nil

@@ -36,6 +36,9 @@ func loadIdentity(dir, want string) (nodeFile, error) {
 	}
 	var id nodeFile
 	if err := json.Unmarshal(data, &id); err != nil || id.Node == "" {
+		if want != "" { // a member has its ID in its record too
+			return makeIdentity(path, want)
+		}
 		return nodeFile{}, fmt.Errorf("%s is damaged: it should hold {\"node\": \"ID\"}, with the ID that this daemon's log has as node=ID at its last starts: write that into it", path)
 	}
 	if want != "" && want != id.Node {

@@ -51,6 +51,10 @@ func (m *Manager) nodeStatus(snap *state.Snapshot, n *stack.Node, voters map[str
 	s := NodeStatus{Node: *n, Version: n.Edits, Updated: max(n.Created, n.Since), Leader: m.raft.Leader() == n.ID,
 		Reachable: voters[n.ID] && !n.Down, Certificate: issuers[n.Issuer]}
 	s.Problems = slices.Concat(s.Problems, m.clones.problems(n.ID, time.Now()))
+	if n.ID == m.node && m.cfg.DiskProblems != nil {
+		unstored := slices.DeleteFunc(m.cfg.DiskProblems(), func(p string) bool { return slices.Contains(n.Problems, p) })
+		s.Problems = slices.Concat(unstored, s.Problems)
+	}
 	if n.Role == stack.RoleManager && s.Message == "" {
 		s.Message = tooOld(snap, n, m.formats.get(n.ID))
 	}

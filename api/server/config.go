@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/cluster/deploy"
 	"github.com/dhow-project/dhow/runtime"
 	"github.com/dhow-project/dhow/stack"
@@ -31,6 +32,9 @@ type Config struct {
 	// Layers tells the bytes of all unpacked layers, each counted once, and by
 	// image ID the bytes that it shares with others. nil: images share nothing.
 	Layers func(ctx context.Context) (total int64, shared map[string]int64, err error)
+
+	// Outage explains why there is no leader; nil: no cause is known.
+	Outage func(ctx context.Context) cluster.Outage
 
 	// Shutdown stops all containers because the machine goes down; nil: it cannot.
 	Shutdown func(ctx context.Context) error

@@ -75,14 +75,14 @@ func (s *server) leading(rep repeat, h handler) handler {
 			if err != nil {
 				return err
 			}
-			if stale {
+			if stale || s.readOnly(r) {
 				return s.readStale(w, r, h)
 			}
 		}
 		if forwarded(r) {
 			return s.leadForwarded(w, r, rep, h)
 		}
-		return s.lead(w, r, rep, h)
+		return s.explainOutage(w, r, rep, h, s.lead(w, r, rep, h))
 	}
 }
 

@@ -182,10 +182,10 @@ type Obstacles struct {
 	Disk     error    // why this manager's last write failed; nil if it succeeded
 }
 
-// Obstacles returns what this manager knows. It is meaningful only without a leader.
+// Obstacles returns what this manager knows. While there is a leader, only Disk is set.
 func (l *Log) Obstacles() Obstacles {
 	o := Obstacles{Disk: l.files.guard.failure()}
-	if l.audit == nil {
+	if l.audit == nil || l.Leader() != "" {
 		return o
 	}
 	o.Behind = l.audit.behind()

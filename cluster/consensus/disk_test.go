@@ -298,3 +298,33 @@ func TestTermThatCannotBeStored(t *testing.T) {
 		t.Error("an entry of a term that is not stored was stored")
 	}
 }
+
+// fullStore refuses all entries while full is set.
+type fullStore struct {
+	raft.LogStore
+	full *atomic.Bool
+}
+
+func (s fullStore) StoreLogs(e []*raft.Log) error {
+	if s.full.Load() {
+		return syscall.ENOSPC
+	}
+	return s.LogStore.StoreLogs(e)
+}
+
+func TestOnlyManagerOpensOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	var full atomic.Bool
+	v := mustVoters(t, 1, func(c *Config) {
+		c.WrapLog = func(s raft.LogStore) raft.LogStore { return fullStore{s, &full} }
+	})
+	v.write(put("k", "v"))
+	v.crash("a")
+	full.Store(true)
+	a := v.start("a", false)
+	if o := a.Obstacles(); get(a.store, "k") != "v" || !errors.Is(o.Disk, syscall.ENOSPC) {
+		t.Errorf("k is %q, obstacles: %+v", get(a.store, "k"), o)
+	}
+	full.Store(false)
+	v.allHave("k", "v")
+}

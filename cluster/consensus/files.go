@@ -23,7 +23,8 @@ type files struct {
 	generations *generations
 }
 
-// open opens all, or makes what is new. After an error, close closes what is open.
+// open locks the directory and opens the files that heal themselves.
+// After an error, close closes what is open.
 func (f *files) open(cfg Config) error {
 	var err error
 	if f.lock, err = lockDir(cfg.Dir); err != nil {
@@ -35,17 +36,15 @@ func (f *files) open(cfg Config) error {
 	if f.generations, err = openGenerations(cfg.Dir, cfg.ID, cfg.Log); err != nil {
 		return err
 	}
-	if f.mark, err = openMark(filepath.Join(cfg.Dir, "mark")); err != nil {
-		return err
-	}
-	return f.openRaft(cfg)
+	f.mark, err = openMark(filepath.Join(cfg.Dir, "mark"))
+	return err
 }
 
 // openRaft opens the entries, the vote and the snapshots.
 func (f *files) openRaft(cfg Config) (err error) {
 	dir := filepath.Join(cfg.Dir, "raft")
 	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) && f.mark.index > 0 {
-		return fmt.Errorf("directory raft is missing although %d commands have been stored in it; put it back, or remove %s to start with nothing", f.mark.index, cfg.Dir)
+		return fmt.Errorf("directory raft is missing although %d commands have been stored in it", f.mark.index)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -55,10 +54,10 @@ func (f *files) openRaft(cfg Config) (err error) {
 	}
 	logger := newLogger(cfg.Log)
 	if f.store, err = openStore(dir, cfg.Log); err != nil {
-		return fmt.Errorf("log: %w", err)
+		return fmt.Errorf("log: %s: %w", dir, err)
 	}
 	if f.vote, err = openVote(dir, f.store); err != nil {
-		return fmt.Errorf("vote: %w; %s", err, wayOut)
+		return fmt.Errorf("vote: %w", err)
 	}
 	var logs raft.LogStore = f.store
 	if cfg.WrapLog != nil {

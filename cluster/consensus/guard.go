@@ -32,10 +32,10 @@ type guard struct {
 	silent  func(bool)
 	leading func() bool
 
-	unfit  atomic.Int64          // Unix nanoseconds until which it does not stand for election
-	cut    atomic.Bool           // the end of the log was cut off and is not written anew
-	lied   atomic.Bool           // a term that raft goes by is not stored; the log is being closed
-	failed atomic.Pointer[error] // of the last write of entries; nil if it succeeded
+	unfit  atomic.Pointer[time.Time] // until when it does not stand for election; may be nil
+	cut    atomic.Bool               // the end of the log was cut off and is not written anew
+	lied   atomic.Bool               // a term that raft goes by is not stored; the log is being closed
+	failed atomic.Pointer[error]     // of the last write of entries; nil if it succeeded
 }
 
 const (
@@ -57,7 +57,10 @@ func (g *guard) failure() error {
 }
 
 // fit reports whether this manager's disk allows it to lead.
-func (g *guard) fit() bool { return time.Now().UnixNano() >= g.unfit.Load() }
+func (g *guard) fit() bool {
+	until := g.unfit.Load()
+	return until == nil || time.Now().After(*until)
+}
 
 // watched does a write; while it takes too long on a leader, the leader is silent.
 func (g *guard) watched(write func() error) error {
@@ -81,13 +84,14 @@ func (g *guard) watched(write func() error) error {
 // result notes how a write of entries went.
 func (g *guard) result(err error) error {
 	if err == nil {
-		g.unfit.Store(0)
+		g.unfit.Store(nil)
 		if g.failed.Swap(nil) != nil {
 			g.log.Info("log can be written again")
 		}
 		return nil
 	}
-	g.unfit.Store(time.Now().Add(excused).UnixNano())
+	until := time.Now().Add(excused)
+	g.unfit.Store(&until)
 	if g.failed.Swap(&err) == nil {
 		g.log.Error("log cannot be written: this manager stores nothing until it can; is the disk full?", "error", err)
 	}

@@ -15,7 +15,7 @@ import (
 // Config of a Log.
 type Config struct {
 	Dir   string // made when missing
-	ID    string // of this node, the same at every start. When Dir is lost, its ID must not be used again
+	ID    string // of this node, the same at every start
 	Store *state.Store
 	Log   *slog.Logger
 

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/dhow-project/dhow/cluster/state"
+	"github.com/dhow-project/dhow/internal/durable"
 )
 
 // bootTimeout bounds how long one voter takes to become leader; reached only
@@ -17,7 +18,7 @@ const bootTimeout = 30 * time.Second
 
 // Open opens the log in cfg.Dir, or makes a new one with this voter alone.
 // One voter alone leads when Open returns, and its store holds all that was
-// committed. One of several returns with what it knows to be committed, and
+// committed, unless its disk is full. One of several returns with what it knows to be committed, and
 // learns the rest from the leader.
 // A damaged log, a damaged snapshot and a missing directory are errors; nothing
 // is repaired by leaving something out.
@@ -32,11 +33,8 @@ func Open(cfg Config) (*Log, error) {
 func open(cfg Config) (*Log, error) {
 	cfg = cfg.withDefaults()
 	l := &Log{cfg: cfg, closed: make(chan struct{}), diverged: make(chan struct{}), changed: make(chan struct{}), members: make(chan struct{}, 1)}
-	if err := l.files.open(cfg); err != nil {
-		return nil, errors.Join(err, l.files.close())
-	}
-	l.fsm = &fsm{store: cfg.Store, mark: l.files.mark}
-	if err := l.files.verify(l.fsm); err != nil {
+	var err error
+	if l.fsm, err = l.files.load(cfg); err != nil {
 		return nil, errors.Join(err, l.files.close())
 	}
 	if err := l.start(); err != nil {
@@ -146,6 +144,12 @@ func (l *Log) lead() error {
 	if err == nil {
 		err = l.raft.Barrier(bootTimeout).Error()
 	}
+	if durable.Full(l.files.guard.failure()) {
+		if l.fsm.applied.Load() > 0 {
+			return nil // the state can be read, and raft keeps standing for election
+		}
+		err = l.files.guard.failure()
+	}
 	if err != nil {
 		return fmt.Errorf("elect: %w", err)
 	}
@@ -159,6 +163,9 @@ func (l *Log) waitLeading() error {
 		changed := l.LeaderChanged()
 		if l.Leading() {
 			return nil
+		}
+		if err := l.files.guard.failure(); err != nil {
+			return err
 		}
 		select {
 		case <-changed:

@@ -14,10 +14,7 @@ import (
 func Recover(cfg Config) error {
 	cfg = cfg.withDefaults()
 	var f files
-	err := f.open(cfg)
-	if err == nil {
-		err = f.recover(cfg)
-	}
+	err := f.recover(cfg)
 	if err := errors.Join(err, f.close()); err != nil {
 		return fmt.Errorf("recover cluster state in %s: %w", cfg.Dir, err)
 	}
@@ -25,8 +22,8 @@ func Recover(cfg Config) error {
 }
 
 func (f *files) recover(cfg Config) error {
-	m := &fsm{store: cfg.Store, mark: f.mark}
-	if err := f.verify(m); err != nil {
+	m, err := f.load(cfg)
+	if err != nil {
 		return err
 	}
 	if f.store.last == 0 && m.loaded == 0 {

@@ -37,6 +37,9 @@ type store struct {
 
 func openStore(dir string, log *slog.Logger) (*store, error) {
 	s := &store{dir: dir, log: log, meta: &metadb.BoltMetaDB{}}
+	if err := s.loadIndex(); err != nil {
+		return nil, errors.Join(err, s.meta.Close())
+	}
 	w, err := s.open()
 	if err != nil {
 		return nil, errors.Join(err, s.meta.Close())

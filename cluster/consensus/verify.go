@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"fmt"
+	"path/filepath"
 
 	"github.com/hashicorp/raft"
 
@@ -26,10 +27,10 @@ func (f *files) verify(m *fsm) error {
 		return fmt.Errorf("log: %w", err)
 	}
 	if last > 0 && first > snapIndex+1 {
-		return fmt.Errorf("log begins at %d but the newest snapshot ends at %d: a snapshot is missing; %s", first, snapIndex, wayOut)
+		return fmt.Errorf("log begins at %d but the newest snapshot ends at %d: a snapshot is missing or damaged in %s", first, snapIndex, f.snapshotDir())
 	}
 	if end := max(last, snapIndex); end < f.mark.index {
-		return fmt.Errorf("log ends at %d although %d was stored: its end is damaged; %s", end, f.mark.index, wayOut)
+		return fmt.Errorf("log ends at %d although %d was stored: its end is damaged, or the newest snapshot, in %s", end, f.mark.index, f.store.dir)
 	}
 	m.loaded = snapIndex
 	if last > 0 && last < snapIndex {
@@ -42,13 +43,13 @@ func (f *files) verify(m *fsm) error {
 	}
 	for i := first; i > 0 && i <= last; i++ {
 		if err := f.verifyEntry(i, m, snapIndex); err != nil {
-			return fmt.Errorf("log entry %d is damaged: %w; %s", i, err, wayOut)
+			return fmt.Errorf("log entry %d is damaged in %s: %w", i, f.store.dir, err)
 		}
 	}
 	return nil
 }
 
-const wayOut = "put back a copy of this directory, or remove it to start with nothing: containers run on until `dhow up` of their stacks replaces them"
+func (f *files) snapshotDir() string { return filepath.Join(f.store.dir, "snapshots") }
 
 func (f *files) verifyEntry(index uint64, m *fsm, snapIndex uint64) error {
 	var e raft.Log
@@ -87,7 +88,7 @@ func (f *files) restore(m *fsm) (uint64, error) {
 		err = m.Restore(r)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("snapshot %s is damaged: %w; %s", metas[0].ID, err, wayOut)
+		return 0, fmt.Errorf("snapshot %s is damaged: %w", filepath.Join(f.snapshotDir(), metas[0].ID), err)
 	}
 	return metas[0].Index, nil
 }

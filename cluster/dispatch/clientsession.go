@@ -187,6 +187,10 @@ func (s *clientSession) handleUpdate(u *update) error {
 	if u.More {
 		return nil
 	}
+	if had := c.Index(); !s.synced && u.Index < had {
+		c.cfg.Log.Error("confirmed changes are lost: the leader's state is older than what this node has seen; was a manager put back to an old copy?",
+			"leader", s.leader, "index", u.Index, "seen", had)
+	}
 	b, err := decodeBatch(s.parts...)
 	if err == nil {
 		err = c.replica.apply(b, u.Index)

@@ -111,6 +111,7 @@ func (ms *membership) openManager(ctx context.Context) error {
 	cfg := ms.n.cfg.Manager
 	cfg.DataDir, cfg.NodeID, cfg.Node = ms.n.cfg.DataDir, ms.node, ms.n.cfg.Facts
 	cfg.Stream, cfg.Join, cfg.Seal, cfg.SealKeys = ms.port.Raft(), ms.record() != nil, ms.n.ring, ms.n.ring.Export
+	cfg.Witness = ms.witnessedIndex
 	cfg.Liveness, cfg.Ports = liveness{ms}, nodePorts{ms}
 	ms.inventory.self, cfg.Disks = ms.node, &ms.inventory
 	var m *cluster.Manager

@@ -131,7 +131,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	}
 	m, err := readMember(n.dir)
 	if err != nil {
-		return nil, err
+		return nil, n.withRepair(err)
 	}
 	return n, n.startMembership(ctx, m)
 }
@@ -263,6 +263,9 @@ func (n *Node) runMembership(ctx context.Context, ms *membership) (*transition, 
 	go func() { ended <- ms.run(inner) }()
 	select {
 	case err := <-ended:
+		if errors.Is(err, cluster.ErrDiverged) { // an empty transition reopens the membership
+			return &transition{do: func(context.Context) error { return nil }, done: make(chan error, 1)}, nil
+		}
 		return nil, err
 	case t := <-n.transitions:
 		cancel()

@@ -58,7 +58,7 @@ func readMember(dir string) (*memberRecord, error) {
 	}
 	var m memberRecord
 	if err := json.Unmarshal(data, &m); err != nil || m.Node == "" || m.Cluster == "" {
-		return nil, fmt.Errorf("%s is damaged: put it back, or remove %s to start as a machine alone", path, dir)
+		return nil, fmt.Errorf("%s %w: put back a copy of it", path, errDamagedRecord)
 	}
 	return &m, nil
 }

@@ -75,6 +75,7 @@ func (ms *membership) handler() http.Handler {
 	mux.HandleFunc("POST "+wantedPath, func(w http.ResponseWriter, r *http.Request) {
 		serveAsLeader(ms, w, r, wantedImages)
 	})
+	mux.HandleFunc("POST "+progressPath, ms.handleProgress)
 	mux.HandleFunc("POST "+fetchPath, ms.handleFetch)
 	mux.HandleFunc("POST "+addressesPath, ms.locator.handleExchange)
 	mux.HandleFunc("POST "+tokenPath, ms.handleToken)

@@ -51,7 +51,8 @@ func Open(dir string, w ...Wrapper) (*Ring, error) {
 		return nil, fmt.Errorf("open seal keys: %w", err)
 	}
 	if r.keys, err = decodeFile(data, r.wrapper); err != nil {
-		return nil, fmt.Errorf("open seal keys: %s: %w: put back a copy of it (every manager of a cluster has the same), or remove it and give the secrets and logins of all stacks again (dhow up)", r.path, err)
+		return nil, fmt.Errorf("open seal keys: %s: %w: put back a copy of it (every manager of a cluster has the same); "+
+			"only on a machine that is in no cluster, you may instead move it away and give the secrets and logins of all stacks again (dhow up)", r.path, err)
 	}
 	return r, nil
 }

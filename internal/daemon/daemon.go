@@ -17,6 +17,7 @@ import (
 	"github.com/dhow-project/dhow/api/server"
 	member "github.com/dhow-project/dhow/cluster/node"
 	"github.com/dhow-project/dhow/cluster/port"
+	"github.com/dhow-project/dhow/internal/durable"
 )
 
 // grace is how long requests may take to finish when the daemon ends.
@@ -53,6 +54,9 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	started := time.Now()
 	n, err := open(ctx, cfg)
+	if durable.Full(err) {
+		return errors.New(durable.Explain(err))
+	}
 	if err != nil {
 		return err
 	}
@@ -140,6 +144,7 @@ func (n *node) api(started time.Time) server.Config {
 	return server.Config{
 		Engine: n.guardedEngine(true), Images: n.images, Volumes: n.volumes, Node: apiNode{n.cluster}, Cluster: n.cluster, TakeOver: n.cluster.TakeOver,
 		Backups: n.backups, Builder: n.builder, Bus: n.bus, Log: n.cfg.Log.With("part", "api"), Layers: n.layers, Shutdown: n.shutdown, Host: newHostCheck(),
+		Outage: n.cluster.Outage,
 		Facts: server.Facts{
 			NodeID: n.cluster.Self(), Hostname: host, Version: n.cfg.Version, DataDir: n.cfg.DataDir, RunDir: n.cfg.RunDir,
 			Started: started, Runtimes: n.cfg.Runtimes, DefaultRuntime: n.cfg.DefaultRuntime,

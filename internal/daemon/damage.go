@@ -15,6 +15,7 @@ var recoveryHints = map[string]string{
 // catchCorruption calls open. A database panics on a corrupt page; catchCorruption
 // turns that into an error that names the directory and the way to recover.
 func catchCorruption(cfg Config, part string, open func() error) (err error) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a mapped file that was cut short
 	defer func() {
 		hint, known := recoveryHints[part]
 		if !known {

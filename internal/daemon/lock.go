@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"github.com/dhow-project/dhow/internal/durable"
 )
 
 // lock keeps a second daemon out of dir. The kernel releases it with the
@@ -28,7 +30,7 @@ func lock(dir string) (*os.File, error) {
 	if err := f.Truncate(0); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	if _, err := fmt.Fprint(f, os.Getpid()); err != nil {
+	if _, err := fmt.Fprint(f, os.Getpid()); err != nil && !durable.Full(err) { // the number only improves a message
 		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil

@@ -150,7 +150,7 @@ func (n *node) openCluster(ctx context.Context) (err error) {
 		Hardware: hardware(os.DirFS("/sys"), interfaces), Boot: bootID(n.cfg.RunDir),
 		Manager: cluster.Config{
 			Log: log, Subnets: subnets{pools: pools, avoid: n.links.Avoid}, Images: n.images, Resolver: n.images, Volumes: volumeNames{n.volumes}, Host: newHostCheck(),
-			DrainGrace: cluster.DefaultDrainGrace,
+			DrainGrace: cluster.DefaultDrainGrace, DiskProblems: n.fullDisks,
 		},
 		Agent: n.runAgent, Lease: filepath.Join(n.cfg.RunDir, "lease"), Drop: n.dropTasks, Inventory: n.inventory, Disk: n.volumes.Disk, TakeImage: n.takeImage, Ours: isContainerInterface,
 		PortsTaken: func(list []stack.Port) []string { return portsTaken(n.ports, list) },
