@@ -62,7 +62,10 @@ func (s spareFS) Create(dir, name string, size uint64) (types.WritableFile, erro
 	}
 	path := filepath.Join(dir, name)
 	if rerr := os.Rename(sparePath(dir), path); rerr != nil { // in place of what could not be allocated
-		return nil, errors.Join(err, os.Remove(path))
+		if err := durable.Remove(path); err != nil {
+			return nil, err
+		}
+		return s.FS.Create(dir, name, 0) // not preallocated: the log opens, and writes may fail
 	}
 	if err := durable.Sync(dir); err != nil {
 		return nil, err
