@@ -11,20 +11,6 @@ import (
 	"github.com/dhow-project/dhow/tests/netlab"
 )
 
-// printsSoon repeats a command until its output or its error contains want.
-func (c *C) printsSoon(h *netlab.Host, want string, args ...string) (out string) {
-	c.Helper()
-	netlab.Eventually(c, time.Minute, fmt.Sprintf("%v on %s prints %q", args, h.Name, want), func() error {
-		r := c.Try(h, args...)
-		out = r.Stdout + r.Stderr
-		if !strings.Contains(out, want) {
-			return fmt.Errorf("it prints %s", out)
-		}
-		return nil
-	})
-	return out
-}
-
 // logsSoon waits for a line in a daemon's log.
 func (c *C) logsSoon(h *netlab.Host, want string) {
 	c.Helper()
