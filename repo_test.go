@@ -4,8 +4,10 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"path/filepath"
+	"regexp"
 	"sort"
 	"strings"
 	"testing"
@@ -286,6 +288,21 @@ func TestPurePackagesStayPure(t *testing.T) {
 				}
 				return true
 			})
+		}
+	}
+}
+
+// TestDatesComeFromTheWallClock: no test can turn a date that package time supplies.
+func TestDatesComeFromTheWallClock(t *testing.T) {
+	date := regexp.MustCompile(`^time\.Now\(\)(\.Add\(.*\))?\.(Unix\w*|UTC|Format)$`)
+	for _, f := range sources(t) {
+		if f.test || within(f.dir, "tests/...") {
+			continue
+		}
+		for n := range ast.Preorder(f.ast) {
+			if sel, ok := n.(*ast.SelectorExpr); ok && date.MatchString(types.ExprString(sel)) {
+				t.Errorf("%s: use wallclock.Now for a date, and keep a deadline as a time.Time", f.fset.Position(n.Pos()))
+			}
 		}
 	}
 }
