@@ -52,7 +52,7 @@ func (ms *membership) rejoinExpired(ctx context.Context, opt cluster.JoinOptions
 		return renewErr
 	}
 	// The address helps even if no leader has answered: the election may need this node.
-	if err := ms.lookAt(ctx, opt); err != nil && !errors.Is(err, errAlreadyMember) {
+	if err := ms.lookAt(ctx, opt); err != nil {
 		return errors.Join(renewErr, err)
 	}
 	if ms.expiredAndCutOff() {
