@@ -191,3 +191,21 @@ func TestConfiguredAddressesFollowTheirInterface(t *testing.T) {
 		netlab.Eventually(t, 10*time.Second, "it listens there", func() error { return a.Try("swarm", "join", at).Err() })
 	})
 }
+
+func TestTwoClustersOnOneLinkReturnFromADrawer(t *testing.T) {
+	t.Parallel()
+	c := New(t, "after a year, with expired certificates and each other's addresses, the nodes of two clusters find their own", 1, 1)
+	ours, theirs := c.Hosts, c.Lab.Cluster(1, 1)
+	c.reunited(ours...)
+	c.reunited(theirs...)
+	all := []*netlab.Host{ours[0], theirs[0], ours[1], theirs[1]}
+	c.Lab.PowerOff(all...)
+	c.Lab.RotateAddresses(all...)
+	for _, h := range all {
+		h.SetClock(365 * 24 * time.Hour)
+	}
+	c.Lab.PowerOn(all...)
+	c.reunited(ours...)
+	c.reunited(theirs...)
+	c.refuses(ours[1], []string{"swarm", "join", theirs[0].Addr}, "already part of a swarm")
+}

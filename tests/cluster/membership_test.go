@@ -88,6 +88,9 @@ func TestMachinesJoinAndLeave(t *testing.T) {
 		c.Compose(plain)
 		c.Run(out, "up", "-d")
 		c.refuses(out, []string{"swarm", "join", "--token", a.Token("worker"), a.Addr}, "shop", "take it down")
+		c.Run(out, "-p", "blog", "up", "-d", "--scale", "web=1")
+		c.refuses(out, []string{"swarm", "join", "--token", a.Token("worker"), a.Addr}, "blog", "shop", "take them down")
+		c.Run(out, "-p", "blog", "down")
 		c.Run(out, "down")
 	})
 	c.Step("it joins through a manager that does not lead, by the name of its interface", func() {
