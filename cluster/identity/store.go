@@ -61,7 +61,8 @@ func OpenStore(dir string, opts ...Option) (*Store, error) {
 	}
 	m, err := readMaterial(s.path())
 	if err != nil {
-		return nil, fmt.Errorf("open identity: %s: %w; remove the file and join the cluster again", s.path(), err)
+		return nil, fmt.Errorf("open identity: %s: %w; put back a copy of it, or move it away and start again: "+
+			"the only manager then issues itself a new certificate; any other node has to leave the cluster and join again, and keeps its volumes", s.path(), err)
 	}
 	s.cur.Store(m)
 	if err := s.readPending(); err != nil {

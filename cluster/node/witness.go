@@ -39,8 +39,8 @@ func (ms *membership) handleProgress(w http.ResponseWriter, _ *http.Request) {
 // older release yields the zero value.
 func (ms *membership) askProgress(ctx context.Context, match func(stack.Peer) bool) []progress {
 	var ids []string
-	for _, p := range ms.observedPeers() {
-		if match(p) && !p.Down && len(ids) < maxAsked {
+	for _, p := range ms.peers() {
+		if match(p) && len(ids) < maxAsked {
 			ids = append(ids, p.ID)
 		}
 	}
@@ -63,7 +63,7 @@ func (ms *membership) witnessedIndex(ctx context.Context) uint64 {
 		}
 	}
 	index := ms.dispatchClient().Index()
-	for _, p := range ms.askProgress(ctx, func(p stack.Peer) bool { return !p.IsManager() }) {
+	for _, p := range ms.askProgress(ctx, func(p stack.Peer) bool { return !p.IsManager() && !p.Down }) {
 		index = max(index, p.Index)
 	}
 	return index

@@ -27,7 +27,7 @@ var refusedWhenTorn = []struct {
 	{"cluster/raft/snapshots/*/state.bin", -7, "cluster/raft/snapshots", "the other managers send the state"},
 	{"cluster/raft/snapshots/*/meta.json", -7, "cluster/raft/snapshots", "the other managers send the state"},
 	{"node/member.json", -7, "", "write this into it"},
-	{"node/node.pem", -7, "", "join"},
+	{"node/node.pem", -7, "", "issues itself a new certificate"},
 	{"node/seal.json", -7, "", "every manager of a cluster has the same"},
 	{"engine/container-key", -7, "", "give those secrets up"},
 	{"images/meta.db", 8192, "", "volumes are kept"},
@@ -76,7 +76,12 @@ services:
 volumes: {data: {}}
 configs: {c: {content: sealed}}
 `)
-	c.shows(h, h.Name, "Ready Active")
+	c.Step("the only manager replaces a certificate that was moved away", func() {
+		other.Stop()
+		c.remove(filepath.Join(other.DataDir, "node", "node.pem"))
+		other.Start()
+		c.shows(h, h.Name, "Ready Active")
+	})
 	c.Run(other, "up", "-d", "--wait")
 	c.Run(h, "exec", "-T", "a", "sh", "-c", "echo kept > /d/f")
 	c.Run(other, "node", "promote", h.Name)
