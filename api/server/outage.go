@@ -31,7 +31,9 @@ func (s *server) explainOutage(w http.ResponseWriter, r *http.Request, rep repea
 		return say(err, "%s. Until then: %v", o.Reason, err)
 	case rep == read && r.Method == http.MethodGet:
 		return s.readStale(w, r, h)
-	default:
+	case errors.Is(err, cluster.ErrLeaderLost):
 		return toLookAt(say(err, "%s", o.Reason))
+	default:
+		return errors.New(o.Reason) // not a 503, which clients would retry in vain
 	}
 }
