@@ -21,8 +21,8 @@ const (
 // poll sums up the answers to one standingRequest.
 type poll struct {
 	verdict    cluster.Verdict // a refusal outweighs a grant
-	leader     bool // a leader answered, or a manager named one
-	leaderless bool // another manager knows of no leader
+	leader     bool            // a leader answered, or a manager named one
+	leaderless bool            // another manager knows of no leader
 }
 
 // add counts one answer and returns the leader that it names, if any.
@@ -62,7 +62,7 @@ func (ms *membership) pollStanding(ctx context.Context, req standingRequest) (p 
 				mu.Lock()
 				to = p.add(resp, err, to.node != ms.node)
 				mu.Unlock()
-				if err == nil && resp.Verdict != nil && *resp.Verdict != (cluster.Verdict{}) {
+				if err == nil && resp.Verdict != nil && (!req.isClaim() || *resp.Verdict != cluster.Verdict{}) {
 					cancel()
 				}
 			}
@@ -75,12 +75,21 @@ func (ms *membership) pollStanding(ctx context.Context, req standingRequest) (p 
 // standingContacts returns the managers, and the addresses that this node had when
 // its disk was last written. The original of a clone is likely to be there.
 func (ms *membership) standingContacts() []contact {
-	self, _ := ms.client.View().Node(ms.node)
+	view := ms.client.View()
+	self, _ := view.Node(ms.node)
 	out := []contact{{ms.node, self.Addr}}
 	if addr, err := resolve(ms.record().Advertise); err == nil {
 		out = append(out, contact{ms.node, addr})
 	}
-	for _, id := range ms.locator.managers() {
+	nodes := ms.locator.managers()
+	if len(nodes) == 1 && nodes[0] == ms.node { // only workers know where the original of the only manager has moved
+		for _, n := range view.Nodes {
+			if n.ID != ms.node && !n.Down && len(nodes) <= rendezvousWorkers {
+				nodes = append(nodes, n.ID)
+			}
+		}
+	}
+	for _, id := range nodes {
 		first, _ := ms.Addr(id) // pollStanding skips an empty address
 		for _, addr := range append(ms.Others(id), first) {
 			out = append(out, contact{id, addr})

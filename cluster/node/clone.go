@@ -80,6 +80,14 @@ func (ms *membership) withdrawClaim(ctx context.Context) {
 	ms.pollStanding(ctx, req)
 }
 
+// awaitVerdict gives a claim time for one round, because a script may tell a clone
+// to join as soon as its daemon is up.
+func (n *Node) awaitVerdict(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout+claimInterval)
+	defer cancel()
+	_ = n.machine.await(ctx, standing.isDecided) // an unconfirmed machine joins like a member
+}
+
 // shedIdentity makes a clone solo, so that it can join as a new node. It first checks
 // that the token's cluster answers, because a takeover is impossible afterwards.
 func (n *Node) shedIdentity(ctx context.Context, ms *membership, opt cluster.JoinOptions) error {

@@ -73,6 +73,7 @@ func (n *Node) Init(ctx context.Context, opt cluster.InitOptions) (string, error
 func (n *Node) Join(ctx context.Context, opt cluster.JoinOptions) error {
 	n.transitionMu.Lock()
 	defer n.transitionMu.Unlock()
+	n.awaitVerdict(ctx)
 	ms := n.current()
 	if ms.standing() == refused {
 		if err := n.shedIdentity(ctx, ms, opt); err != nil {

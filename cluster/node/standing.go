@@ -60,7 +60,9 @@ func (ms *membership) handleStanding(w http.ResponseWriter, r *http.Request) {
 	case reason != "":
 		writeResponse(w, standingResponse{Member: true, Verdict: &cluster.Verdict{Refused: reason}})
 	case m == nil || relayed:
-		writeError(w, http.StatusMisdirectedRequest, errorResponse{Message: "this node is a worker; ask a manager"})
+		redirect := errorResponse{Message: "this node does not lead", Leader: ms.leader()}
+		redirect.Addr, _ = ms.Addr(redirect.Leader) // empty if there is no leader
+		writeError(w, http.StatusMisdirectedRequest, redirect)
 	case !m.Leading():
 		ms.redirectToLeader(w, m)
 	default:

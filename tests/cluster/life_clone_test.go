@@ -112,6 +112,15 @@ func TestAClonedWorkerIsRefused(t *testing.T) {
 		c.nodeIsAt(manager, id, spare)
 		c.servesPage(manager, "old")
 	})
+	c.Step("a clone of the only manager finds it at another address", func() {
+		manager.PowerOff()
+		managerTwin := manager.Clone(manager.CopyDisk())
+		manager.Readdress()
+		manager.PowerOn()
+		c.nodeIsAt(spare, manager.Name, manager)
+		managerTwin.PowerOn()
+		c.refusedAsClone(managerTwin)
+	})
 }
 
 func TestAClonedManagerStaysOutOfRaft(t *testing.T) {
