@@ -41,7 +41,7 @@ var moved = map[string]string{
 	"cluster/node.portsTaken":    "cluster/node.portsResponse",
 	"cluster/node.refusal":       "cluster/node.errorResponse",
 	"cluster/node.renewal":       "cluster/node.renewRequest",
-	"cluster/node.standing":      "cluster/node.membershipStatus",
+	"cluster/node.standing":      "cluster/node.standingResponse",
 	"cluster/node.taken":         "cluster/node.fetchStatus",
 	"stack/plan.Action":          "stack.StepAction",
 	"stack/plan.Kind":            "stack.StepKind",
