@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -41,6 +42,13 @@ type host struct {
 	plain  []string // guarded by mu
 	listed func()   // guarded by mu: called before plain is returned; may be nil
 	mtu    int      // guarded by mu
+}
+
+// loopback returns address n of a range that depends on the process, so that two test
+// runs on one machine do not compete for ports.
+func loopback(n int) string {
+	pid := os.Getpid()
+	return fmt.Sprintf("127.%d.%d.%d", 1+pid/256%254, pid%256, n)
 }
 
 func newHost(t *testing.T, addr string) *host {
@@ -133,7 +141,7 @@ func managerAndWorker(t *testing.T) (manager, worker *host) {
 // joined is a cluster of a manager and another node, whose role the token decides.
 func joined(t *testing.T, token func(cluster.Swarm) string) (first, second *host) {
 	t.Helper()
-	first, second = newHost(t, "127.77.0.1"), newHost(t, "127.77.0.2")
+	first, second = newHost(t, loopback(1)), newHost(t, loopback(2))
 	if _, err := first.node.Init(t.Context(), cluster.InitOptions{Listen: first.listen()}); err != nil {
 		t.Skipf("SKIPPED: this machine cannot listen on %s: %v", first.listen(), err)
 	}

@@ -23,7 +23,7 @@ func TestAManagerThatIsBehindKnowsTheNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	three := newHost(t, "127.77.0.3")
+	three := newHost(t, loopback(3))
 	if err := three.node.Join(t.Context(), cluster.JoinOptions{Listen: three.listen(), Remotes: []string{one.listen()}, Token: token}); err != nil {
 		t.Fatal(err)
 	}

@@ -65,9 +65,9 @@ func TestHostNamesAreResolvedAnew(t *testing.T) {
 
 			manager.stop()
 			worker.stop()
-			dns.Store("n1.test", "127.77.0.11")
-			manager.startAt("127.77.0.11")
-			worker.startAt("127.77.0.12")
+			dns.Store("n1.test", loopback(11))
+			manager.startAt(loopback(11))
+			worker.startAt(loopback(12))
 			worker.awaitSessionWith(manager)
 		})
 	}
@@ -80,7 +80,7 @@ func TestAWorkerFindsALeaderThatJoinedWhileItWasOff(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	second := newHost(t, "127.77.0.3")
+	second := newHost(t, loopback(3))
 	if err := second.node.Join(t.Context(), cluster.JoinOptions{Listen: second.listen(), Remotes: []string{first.listen()}, Token: swarm.ManagerToken}); err != nil {
 		t.Fatal(err)
 	}
