@@ -88,8 +88,8 @@ func (n *Node) Join(ctx context.Context, opt cluster.JoinOptions) error {
 	if err != nil {
 		return err
 	}
+	opt.Remotes = remotes
 	if ms.record() != nil {
-		opt.Remotes = remotes
 		return n.rejoin(ctx, ms, opt)
 	}
 	if err := checkNoStacks(ms.currentManager()); err != nil {
@@ -107,11 +107,12 @@ func (n *Node) Join(ctx context.Context, opt cluster.JoinOptions) error {
 		return err
 	}
 	m.addSeeds(remotes)
-	m.Interfaces = n.interfacesOf(m)
 	p, err := n.requestAdmission(ctx, token, remotes, m, opt.Availability)
 	if err != nil {
 		return err
 	}
+	n.matchFamily(ctx, m, opt, p)
+	m.Interfaces = n.interfacesOf(m)
 	return n.requestTransition(ctx, func(ctx context.Context) error { return n.finishJoining(ctx, m, p) })
 }
 

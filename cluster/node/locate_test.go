@@ -121,14 +121,16 @@ func TestASuccessorKeepsFamilyAndScope(t *testing.T) {
 
 func TestTheAddressOfTheOwnNameIsChosen(t *testing.T) {
 	local := func(host string) bool { return host == "fd00::1" || host == "127.0.1.1" }
-	for resolved, want := range map[string]string{
-		"127.0.1.1:1":             "",
-		"192.0.2.5:1 [fd00::1]:1": "[fd00::1]:1",
-		"192.0.2.4:1 192.0.2.5:1": "192.0.2.5:1",
-		"[fd00::2]:1 192.0.2.4:1": "192.0.2.4:1",
+	for _, c := range []struct{ resolved, current, want string }{
+		{"127.0.1.1:1", "", ""},
+		{"192.0.2.5:1 [fd00::1]:1", "", "[fd00::1]:1"},
+		{"[fd00::2]:1 192.0.2.4:1", "", "192.0.2.4:1"},
+		{"192.0.2.4:1 192.0.2.5:1", "192.0.2.5:1", "192.0.2.5:1"},
+		{"192.0.2.5:1 [fd00::1]:1", "192.0.2.5:1", "192.0.2.5:1"}, // the A record is stale
+		{"[fd00::1]:1", "192.0.2.5:1", ""},
 	} {
-		if got := chooseOwnAddr(strings.Fields(resolved), "192.0.2.5:1", local); got != want {
-			t.Errorf("%s: %q, want %q", resolved, got, want)
+		if got := chooseOwnAddr(strings.Fields(c.resolved), c.current, local); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/cluster/discovery"
 	"github.com/dhow-project/dhow/runtime"
 )
@@ -50,9 +51,12 @@ func (n *Node) resolveOwnName(ctx context.Context, name, current string) (string
 }
 
 // chooseOwnAddr prefers a local address, then the current one, then IPv4. It returns ""
-// if others can reach none: many machines resolve their own name to 127.0.1.1.
+// if others can reach none: many machines resolve their own name to 127.0.1.1. It keeps
+// the family of current, because both ends of a tunnel need the same.
 func chooseOwnAddr(addrs []string, current string, local func(host string) bool) string {
-	addrs = slices.DeleteFunc(slices.Clone(addrs), func(a string) bool { return !net.ParseIP(hostOf(a)).IsGlobalUnicast() })
+	addrs = slices.DeleteFunc(slices.Clone(addrs), func(a string) bool {
+		return !net.ParseIP(hostOf(a)).IsGlobalUnicast() || current != "" && isIPv6(a) != isIPv6(current)
+	})
 	for _, preferred := range []func(string) bool{
 		func(a string) bool { return local(hostOf(a)) },
 		func(a string) bool { return a == current },
@@ -66,6 +70,31 @@ func chooseOwnAddr(addrs []string, current string, local func(host string) bool)
 		return ""
 	}
 	return addrs[0]
+}
+
+// matchFamily gives a joining node an address of the managers' family, if a resolver
+// and not the user chose the other one. Resolvers put IPv6 first.
+func (n *Node) matchFamily(ctx context.Context, m *memberRecord, opt cluster.JoinOptions, p cluster.Certificates) {
+	byName := m.Name != "" || opt.Advertise == "" && isHostName(opt.Remotes[0])
+	if !byName || !isWildcard(m.Listen) || len(p.Managers) == 0 {
+		return
+	}
+	var remote string
+	for _, other := range p.Managers {
+		if other.ID == p.Node {
+			continue
+		}
+		if isIPv6(other.Addr) == isIPv6(m.Advertise) {
+			return
+		}
+		remote = other.Addr
+	}
+	next, err := n.chooseAddrs(ctx, opt.Listen, "", remote)
+	if err != nil {
+		n.log.Warn("no address of the managers' family", "advertise", m.Advertise, "error", err)
+		return
+	}
+	m.Listen, m.Gossip, m.Advertise, m.Own = next.Listen, next.Gossip, withPort(next.Advertise, m.Advertise), next.Own
 }
 
 // nameInterval is how often a node resolves its own name.
