@@ -13,7 +13,7 @@ type Source int
 
 // The sources, most reliable first.
 const (
-	Direct  Source = iota // the node gave the address or answered there, or its name resolves to it
+	Direct  Source = iota // the node gave the address or answered there
 	Relayed               // another node gave it
 	sources
 )

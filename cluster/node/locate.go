@@ -50,7 +50,6 @@ func (l *locator) run(ctx context.Context) error {
 		}
 		pace.Connected()
 		l.introduced.Store(nil)
-		l.saveNames()
 		if l.ms.localLeader() != nil && time.Since(recalled) >= recallInterval {
 			l.recall(ctx)
 			recalled = time.Now()
@@ -77,18 +76,11 @@ func (l *locator) learn(node, addr string, from discovery.Source) {
 	}
 }
 
-// search makes one attempt in each way that does not need the local link.
+// search asks the known nodes for addresses.
 func (l *locator) search(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	m := l.ms.record()
-	var attempts sync.WaitGroup
-	for node, name := range m.Names {
-		attempts.Go(func() { l.resolveManager(limited, node, name) })
-	}
-	attempts.Go(func() { l.visitAll(limited, m.Seeds) })
 	err := l.exchangeAll(limited, l.informants())
-	attempts.Wait()
 	if errors.Is(err, identity.ErrWrongNode) { // the machines have traded addresses
 		l.visitAll(ctx, l.recordedAddrs())
 	}
@@ -138,10 +130,14 @@ func (l *locator) recall(ctx context.Context) {
 
 // visitAll exchanges addresses with the nodes that answer at the given host:port.
 func (l *locator) visitAll(ctx context.Context, remotes []string) {
-	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
-	defer cancel()
 	err := inParallel(remotes, func(remote string) error {
-		peer, err := l.identify(ctx, remote)
+		addrs, err := l.ms.n.lookup(ctx, remote) // the resolver has its own timeouts
+		if err != nil {
+			return err
+		}
+		ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+		defer cancel()
+		peer, err := l.identify(ctx, addrs)
 		if err != nil {
 			return err
 		}

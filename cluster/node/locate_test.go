@@ -46,9 +46,12 @@ func TestHostNamesAreResolvedAnew(t *testing.T) {
 			manager, worker := managerAndWorker(t)
 			for _, h := range []*host{manager, worker} {
 				h.stop()
-				h.cfg.LookupHost = func(_ context.Context, name string) ([]string, error) {
+				h.cfg.LookupHost = func(ctx context.Context, name string) ([]string, error) {
+					if end, limited := ctx.Deadline(); limited && time.Until(end) < 5*time.Second {
+						return nil, errors.New("no time to wait out the first name server")
+					}
 					addr, _ := dns.Load(name)
-					return []string{addr.(string)}, nil
+					return []string{loopback(21), loopback(22), addr.(string)}, nil // two stale records
 				}
 				h.start()
 			}

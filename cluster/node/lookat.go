@@ -55,7 +55,11 @@ func (m *memberRecord) addSeeds(remotes []string) {
 
 // meet exchanges addresses with the node at a typed address.
 func (l *locator) meet(ctx context.Context, remote, token string) error {
-	peer, err := l.identify(ctx, remote)
+	addrs, err := l.ms.n.lookup(ctx, remote)
+	if err != nil {
+		return err
+	}
+	peer, err := l.identify(ctx, addrs)
 	if err != nil {
 		return err
 	}
@@ -77,16 +81,12 @@ func (l *locator) meet(ctx context.Context, remote, token string) error {
 	return err
 }
 
-// identify returns another node that answers at host:port, and learns its address.
-func (l *locator) identify(ctx context.Context, remote string) (identity.Peer, error) {
-	addrs, err := l.ms.n.lookup(ctx, remote)
-	if err != nil {
-		return identity.Peer{}, err
-	}
+// identify returns another node that answers at one of addrs, and learns that address.
+func (l *locator) identify(ctx context.Context, addrs []string) (identity.Peer, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	found := make(chan identity.Peer, len(addrs))
-	err = inParallel(addrs, func(addr string) error {
+	err := inParallel(addrs, func(addr string) error {
 		peer, err := l.ms.port.Identify(ctx, addr)
 		if err != nil {
 			return err

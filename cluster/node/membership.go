@@ -250,6 +250,7 @@ func (ms *membership) startMemberLoops() {
 	ms.group.Go(func() error { return ms.maintainListener(ms.ctx) })
 	ms.group.Go(func() error { return ms.followOwnName(ms.ctx) })
 	ms.group.Go(func() error { return ms.locator.run(ms.ctx) })
+	ms.group.Go(func() error { return ms.locator.searchNames(ms.ctx) })
 	if ms.n.cfg.Discovery {
 		ms.group.Go(func() error { return ms.locator.announce(ms.ctx) })
 	}

@@ -157,13 +157,20 @@ func (l *locator) saveNames() {
 	}
 }
 
-// resolveManager learns the addresses of a manager's name:port.
-func (l *locator) resolveManager(ctx context.Context, node, name string) {
-	addrs, err := l.ms.n.lookup(ctx, name)
-	if err != nil {
-		l.ms.log.Debug("resolve a manager's name", "peer", node, "error", err)
+// searchNames visits the managers' names and the typed addresses while this node has no
+// session. It has its own loop because a lookup may first wait out a dead name server,
+// such as one that runs in this cluster.
+func (l *locator) searchNames(ctx context.Context) error {
+	var pace discovery.Pace
+	for sleep(ctx, searchTick) {
+		switch {
+		case !l.lost():
+			pace.Connected()
+			l.saveNames()
+		case pace.Due(time.Now(), l.seekers()):
+			m := l.ms.record()
+			l.visitAll(ctx, distinct(append(slices.Collect(maps.Values(m.Names)), m.Seeds...)))
+		}
 	}
-	for _, addr := range slices.Backward(addrs) {
-		l.learn(node, addr, discovery.Direct)
-	}
+	return ctx.Err()
 }
