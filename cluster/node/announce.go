@@ -73,7 +73,7 @@ func (a *announcer) followLink() {
 	if addr := a.ms.advertised(m); addr != a.addr {
 		a.addr, a.pace = addr, discovery.Pace{} // a new address is worth a new search
 	}
-	link, usable := a.ms.n.discoveryLink(m.gossipAdvertiseAddr(a.addr))
+	link, usable := discoveryLink(m.gossipAdvertiseAddr(a.addr))
 	if link == a.link && a.beacon != nil {
 		return
 	}
@@ -96,12 +96,12 @@ func (a *announcer) closeBeacon() {
 }
 
 // discoveryLink returns the link of a gossip address, if it can broadcast.
-func (n *Node) discoveryLink(gossipAddr string) (discovery.Link, bool) {
+func discoveryLink(gossipAddr string) (discovery.Link, bool) {
 	at, err := netip.ParseAddrPort(gossipAddr)
 	if err != nil {
 		return discovery.Link{}, false
 	}
-	i, found := n.interfaceOf(at.Addr())
+	i, found := interfaceOf(at.Addr())
 	if !found || i.Flags&net.FlagBroadcast == 0 {
 		return discovery.Link{}, false
 	}

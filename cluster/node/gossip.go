@@ -80,7 +80,7 @@ func (ms *membership) gossipOnce(ctx context.Context, keys [][]byte) error {
 func (ms *membership) completeRecord(keys [][]byte) {
 	err := ms.updateRecord(func(m *memberRecord) {
 		m.setDiscoveryKey(keys)
-		m.Interfaces = ms.n.interfacesOf(m)
+		m.Interfaces = interfacesOf(m)
 	})
 	if err != nil {
 		ms.log.Warn("prepare for a change of address", "error", err)

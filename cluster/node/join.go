@@ -37,7 +37,7 @@ func (n *Node) Init(ctx context.Context, opt cluster.InitOptions) (string, error
 	if m.DataPath, err = dataPath(opt.DataPath); err != nil {
 		return "", err
 	}
-	m.Interfaces = n.interfacesOf(m)
+	m.Interfaces = interfacesOf(m)
 	m.Cluster, m.Node, m.Role = ms.cluster, ms.node, stack.RoleManager
 	self := n.cfg.Facts
 	advertised := ms.advertised(m)
@@ -112,7 +112,7 @@ func (n *Node) Join(ctx context.Context, opt cluster.JoinOptions) error {
 		return err
 	}
 	n.matchFamily(ctx, m, opt, p)
-	m.Interfaces = n.interfacesOf(m)
+	m.Interfaces = interfacesOf(m)
 	return n.requestTransition(ctx, func(ctx context.Context) error { return n.finishJoining(ctx, m, p) })
 }
 

@@ -128,7 +128,7 @@ func (ms *membership) refreshOwnName(ctx context.Context) error {
 	return ms.updateRecord(func(now *memberRecord) {
 		if now.Name == m.Name {
 			now.Advertise = at
-			now.Interfaces = ms.n.interfacesOf(now)
+			now.Interfaces = interfacesOf(now)
 		}
 	})
 }

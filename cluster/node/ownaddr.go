@@ -51,14 +51,14 @@ func (m *memberRecord) resolve(hostPort string) (string, error) {
 }
 
 // interfacesOf returns the new value of m.Interfaces.
-func (n *Node) interfacesOf(m *memberRecord) map[string]string {
+func interfacesOf(m *memberRecord) map[string]string {
 	out := map[string]string{}
 	for _, host := range []string{hostOf(m.Listen), hostOf(m.Advertise), m.DataPath} {
 		addr, err := netip.ParseAddr(host)
 		if err != nil {
 			continue
 		}
-		i, _ := n.interfaceOf(addr)
+		i, _ := interfaceOf(addr)
 		if name := cmp.Or(i.Name, m.Interfaces[host]); name != "" {
 			out[host] = name
 		}
@@ -66,13 +66,14 @@ func (n *Node) interfacesOf(m *memberRecord) map[string]string {
 	return out
 }
 
-// interfaceOf finds the interface that has an address. It skips container networks.
-func (n *Node) interfaceOf(addr netip.Addr) (net.Interface, bool) {
+// interfaceOf finds the interface that has an address, whatever its name: br-lan and
+// virbr0 may be the link between nodes.
+func interfaceOf(addr netip.Addr) (net.Interface, bool) {
+	if !isLocalAddr(addr.String()) { // saves a query for each container's interface
+		return net.Interface{}, false
+	}
 	list, _ := net.Interfaces() // unreadable interfaces count as none
 	for _, i := range list {
-		if n.cfg.Ours != nil && n.cfg.Ours(i.Name) {
-			continue
-		}
 		if addrs, err := i.Addrs(); err == nil && slices.Contains(routableAddrs(addrs), addr) {
 			return i, true
 		}
@@ -113,6 +114,6 @@ func (ms *membership) readdress(ctx context.Context, listen, advertise, data str
 		if advertise != "" {
 			m.Advertise, m.Name, m.Own = next.Advertise, next.Name, next.Own
 		}
-		m.Interfaces = ms.n.interfacesOf(m)
+		m.Interfaces = interfacesOf(m)
 	})
 }

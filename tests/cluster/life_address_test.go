@@ -209,3 +209,30 @@ func TestTwoClustersOnOneLinkReturnFromADrawer(t *testing.T) {
 	c.reunited(theirs...)
 	c.refuses(ours[1], []string{"swarm", "join", theirs[0].Addr}, "already part of a swarm")
 }
+
+func TestDiscoveryWorksOnABridge(t *testing.T) {
+	t.Parallel()
+	c := New(t, "machines whose link is named like a container bridge find each other", 0, 0)
+	c.Hosts = c.Lab.Hosts(2)
+	a, w := c.Hosts[0], c.Hosts[1]
+	rename := func(h *netlab.Host, from, to string) {
+		h.IP("link", "set", from, "down")
+		h.IP("link", "set", from, "name", to, "up")
+	}
+	for _, h := range c.Hosts {
+		rename(h, "eth0", "br-lan")
+		defer rename(h, "br-lan", "eth0")
+	}
+	c.Run(a, "swarm", "init", "--advertise-addr", a.Addr)
+	w.Join(a, "worker")
+	c.reunited(a, w)
+	w.Stop()
+	a.Stop()
+	for _, h := range c.Hosts {
+		rename(h, "br-lan", "eth0")
+		h.Readdress()
+		rename(h, "eth0", "br-lan")
+		h.Start()
+	}
+	c.reunited(a, w)
+}
