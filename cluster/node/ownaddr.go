@@ -108,11 +108,14 @@ func (ms *membership) readdress(ctx context.Context, listen, advertise, data str
 	if data, err = dataPath(data); err != nil {
 		return err
 	}
+	moved := !isWildcard(next.Gossip) && hostOf(next.Gossip) != hostOf(ms.advertised(old))
 	defer ms.client.Refresh()
 	return ms.updateRecord(func(m *memberRecord) {
 		m.Listen, m.DataPath = next.Listen, cmp.Or(data, m.DataPath)
 		if advertise != "" {
 			m.Advertise, m.Name, m.Own = next.Advertise, next.Name, next.Own
+		} else if listen != "" && m.Own && moved { // nothing answers at the old address
+			m.Advertise, m.Name = m.Listen, ""
 		}
 		m.Interfaces = interfacesOf(m)
 	})

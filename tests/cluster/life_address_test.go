@@ -190,6 +190,11 @@ func TestConfiguredAddressesFollowTheirInterface(t *testing.T) {
 		c.reunited(a, w)
 		netlab.Eventually(t, 10*time.Second, "it listens there", func() error { return a.Try("swarm", "join", at).Err() })
 	})
+	c.Step("the advertised address follows the listener", func() {
+		w.Addr = w.AddSix()
+		c.Run(w, "swarm", "join", "--listen-addr", net.JoinHostPort(w.Addr, "2400"), a.Addr)
+		c.reunited(a, w)
+	})
 }
 
 func TestTwoClustersOnOneLinkReturnFromADrawer(t *testing.T) {
