@@ -150,6 +150,25 @@ func (m *Manager) Peers() []stack.Peer {
 	return out
 }
 
+// AddrOf returns the address of a node's cluster port, or "".
+func (m *Manager) AddrOf(node string) string {
+	if n := m.store.Snapshot().Node(node); n != nil {
+		return n.Addr
+	}
+	return ""
+}
+
+// ManagerIDs returns the IDs of all managers.
+func (m *Manager) ManagerIDs() []string {
+	var ids []string
+	for _, n := range m.store.Snapshot().Nodes() {
+		if peer(n).IsManager() {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
+
 func peer(n *stack.Node) stack.Peer {
 	return stack.Peer{ID: n.ID, Hostname: n.Hostname, Addr: n.Addr, Gossip: n.Gossip, Role: string(n.Role), Down: n.Down}
 }

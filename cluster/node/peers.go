@@ -30,12 +30,7 @@ func (ms *membership) Others(node string) []string {
 // candidates returns all addresses that a node may have. The one that the leader has
 // accepted comes first, so that neither a clone nor wrong gossip can displace it.
 func (ms *membership) candidates(node string) []string {
-	var addrs []string
-	for _, p := range ms.peers() {
-		if p.ID == node {
-			addrs = append(addrs, p.Addr)
-		}
-	}
+	addrs := []string{ms.listedAddr(node)}
 	if m := ms.record(); m != nil {
 		for _, c := range m.Managers {
 			if c.ID == node {
@@ -50,6 +45,33 @@ func (ms *membership) candidates(node string) []string {
 	}
 	book := &ms.locator.book
 	return distinct(slices.Concat(addrs, book.Addrs(node, discovery.Direct), book.Addrs(node, discovery.Relayed)))
+}
+
+// listedAddr returns another node's address in the node list, or "". Each dial calls
+// it, so it must not copy the list.
+func (ms *membership) listedAddr(node string) string {
+	if node == ms.node {
+		return ""
+	}
+	if m := ms.upToDateManager(); m != nil {
+		return m.AddrOf(node)
+	}
+	if c := ms.dispatchClient(); c != nil {
+		n, _ := c.View().Node(node)
+		return n.Addr
+	}
+	return ""
+}
+
+// listedManagers returns the IDs of the managers in the node list.
+func (ms *membership) listedManagers() []string {
+	if m := ms.upToDateManager(); m != nil {
+		return m.ManagerIDs()
+	}
+	if c := ms.dispatchClient(); c != nil {
+		return c.View().Managers()
+	}
+	return nil
 }
 
 // distinct drops empty and repeated strings from a short list, and keeps the order.
@@ -120,9 +142,9 @@ func markDown(peers []stack.Peer, dead func(node string) bool) []stack.Peer {
 // managers returns the IDs of all known managers, including this node if it is one.
 func (ms *membership) managers() []string {
 	ids := map[string]bool{}
-	for _, p := range ms.peers() {
-		if p.IsManager() {
-			ids[p.ID] = true
+	for _, id := range ms.listedManagers() {
+		if id != ms.node {
+			ids[id] = true
 		}
 	}
 	if m := ms.record(); m != nil && len(ids) == 0 {
