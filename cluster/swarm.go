@@ -40,9 +40,10 @@ const (
 type LocalStatus struct {
 	Node      string
 	State     LocalState
-	Manager   bool   // has the replicated state
-	Advertise string // host:port of its cluster port, as others reach it; "" while Alone
-	Listen    string // host:port it listens on; "" while Alone
+	Manager   bool              // has the replicated state
+	Advertise string            // host:port of its cluster port, as others reach it; "" while Alone
+	Names     map[string]string // by node ID: the name:port that this node or a manager advertises
+	Listen    string            // host:port it listens on; "" while Alone
 	Error     string
 	Managers  []stack.Peer // as far as known
 }

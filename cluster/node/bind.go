@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -61,12 +62,15 @@ func (n *Node) chooseAddrs(ctx context.Context, listen, advertise, remote string
 // addrForName resolves an advertised name:port. If the name means only loopback on this
 // machine, it chooses the address as if none had been given.
 func (n *Node) addrForName(ctx context.Context, name, bind, remote string) (string, error) {
+	if strings.EqualFold(hostOf(name), "localhost") {
+		return "", fmt.Errorf("advertised address %q: others cannot reach that: %w", name, runtime.ErrInvalid)
+	}
 	at, err := n.resolveOwnName(ctx, name, "")
 	if err != nil || at != "" {
 		return at, err
 	}
 	if at, err = n.advertiseAddr(ctx, bind, bind, "", remote); err != nil {
-		return "", fmt.Errorf("%s resolves to a loopback address here (see /etc/hosts), and %w", hostOf(name), err)
+		return "", fmt.Errorf("%s resolves to a loopback address here (see /etc/hosts); to keep the name, add --listen-addr INTERFACE: %w", hostOf(name), err)
 	}
 	return withPort(at, name), nil
 }

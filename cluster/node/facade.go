@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"time"
@@ -36,6 +37,8 @@ func (n *Node) Local() cluster.LocalStatus {
 		return st
 	}
 	st.State, st.Advertise, st.Listen, st.Error = cluster.Joined, ms.advertised(m), m.Listen, ms.problem()
+	st.Names = map[string]string{ms.node: m.Name}
+	maps.Copy(st.Names, m.Names)
 	if st.Error != "" {
 		st.State = cluster.Broken
 	}

@@ -181,8 +181,8 @@ func (a *app) printJoin(ctx context.Context, c *client.Client, role string) erro
 	return nil
 }
 
-// joinAddr returns the present address of a manager. A manager knows its own best. A
-// worker picks one that the leader reaches, because another may have moved.
+// joinAddr returns the host name or present address of a manager. A manager knows its own
+// best. A worker picks one that the leader reaches, because another may have moved.
 func joinAddr(ctx context.Context, c *client.Client, info swarm.Info) string {
 	if i := slices.IndexFunc(info.RemoteManagers, func(m swarm.Peer) bool { return m.NodeID == info.NodeID }); i >= 0 {
 		return info.RemoteManagers[i].Addr
@@ -191,6 +191,9 @@ func joinAddr(ctx context.Context, c *client.Client, info swarm.Info) string {
 	for _, m := range info.RemoteManagers {
 		n, err := c.Node(ctx, m.NodeID, client.Reading{})
 		if err == nil && n.ManagerStatus != nil && n.ManagerStatus.Reachability == swarm.ReachabilityReachable {
+			if _, err := netip.ParseAddrPort(m.Addr); err != nil {
+				return m.Addr // a host name
+			}
 			return n.ManagerStatus.Addr
 		}
 		addr = m.Addr
