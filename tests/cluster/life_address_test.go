@@ -73,6 +73,14 @@ func (c *C) powerCutAndMove(hosts ...*netlab.Host) {
 	c.Lab.PowerOn(hosts...)
 }
 
+// dropBroadcasts separates the hosts as routers would.
+func (c *C) dropBroadcasts() {
+	c.Helper()
+	for _, h := range c.Hosts {
+		h.Filter("input", "ip daddr 255.255.255.255 drop")
+	}
+}
+
 func TestAStackSurvivesAPowerCutThatChangesAllAddresses(t *testing.T) {
 	t.Parallel()
 	c := New(t, "four machines lose power and return in another subnet; the stack runs again without a command", 3, 1, "busybox:latest")
@@ -107,12 +115,7 @@ func TestMovedMachinesMeetWithoutBroadcasts(t *testing.T) {
 	t.Parallel()
 	c := New(t, "on a routed network, one known address or one command is enough to find all others", 3, 1)
 	a, b, m3, w := c.Hosts[0], c.Hosts[1], c.Hosts[2], c.Hosts[3]
-	for _, h := range c.Hosts {
-		const rules = "table ip routed {\nchain input {\ntype filter hook input priority 0;\nip daddr 255.255.255.255 drop\n}\n}\n"
-		if err := h.ExecWith(netlab.Input{Stdin: rules}, "nft", "-f", "-").Err(); err != nil {
-			t.Fatal(err)
-		}
-	}
+	c.dropBroadcasts()
 	c.SameState()
 	c.Step("a worker learns from the only manager that stayed where the leader went", func() {
 		w.PowerOff()
@@ -240,4 +243,25 @@ func TestDiscoveryWorksOnABridge(t *testing.T) {
 		h.Start()
 	}
 	c.reunited(a, w)
+}
+
+func TestAWorkerReturnsAfterAllManagersWereReplaced(t *testing.T) {
+	t.Parallel()
+	c := New(t, "a worker that knows none of today's managers needs one command, which its error names", 1, 1)
+	old, w := c.Hosts[0], c.Hosts[1]
+	c.reunited(old, w)
+	id := w.NodeID()
+	w.Stop()
+	next := c.Lab.Host()
+	next.Join(old, "manager")
+	c.reunited(old, next)
+	netlab.Eventually(t, 10*time.Second, "the old manager is demoted", func() error { return next.Try("node", "demote", old.Name).Err() })
+	netlab.Eventually(t, 10*time.Second, "it leaves", func() error { return old.Try("swarm", "leave").Err() })
+	w.Start()
+	c.refuses(w, []string{"node", "ls"}, "dhow swarm join ADDRESS")
+	c.Run(w, "swarm", "join", next.Addr)
+	c.reunited(next, w)
+	if got := w.NodeID(); got != id {
+		t.Errorf("node %s has become %s", id, got)
+	}
 }
