@@ -11,7 +11,7 @@ import (
 // Verdict says what a service waits for. The zero Verdict lets it start.
 type Verdict struct {
 	WaitsFor string `json:"waitsFor,omitempty"` // such as "db to be healthy"
-	Unknown  bool   `json:"unknown,omitempty"`  // the dependency could not be observed
+	Limited  bool   `json:"limited,omitempty"`  // the wait ends after Patience
 }
 
 // service is what is known about one service of a stack.
@@ -41,7 +41,7 @@ const (
 	abandoned progress = iota // nothing is going to start it
 	stuck                     // it is unhealthy, crashes, or has no node
 	lost                      // its node is down
-	unknown
+	unknown                   // it cannot be observed, or may never start; the wait is limited
 	met
 	starting
 )
@@ -65,7 +65,7 @@ type decision struct {
 func decide(services map[string]*service, name string) Verdict {
 	d := decision{services, map[string]finding{}}
 	f := d.blocker(name)
-	return Verdict{WaitsFor: f.text, Unknown: f.progress == unknown}
+	return Verdict{WaitsFor: f.text, Limited: f.progress == unknown}
 }
 
 // blocker returns the dependency that holds a service back, or the zero finding.
@@ -83,6 +83,11 @@ func (d decision) blocker(name string) finding {
 		f := d.dependency(dep)
 		if f.text == "" || f.stalled() && (dep.Optional || serves) {
 			continue
+		}
+		// A plain depends_on only asks for an order. One broken backend must not keep a
+		// proxy away from all the others for good.
+		if f.stalled() && dep.Condition != stack.Healthy && dep.Condition != stack.Completed {
+			f.progress = unknown
 		}
 		if first.text == "" || first.progress == unknown {
 			first = f

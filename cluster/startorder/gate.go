@@ -11,9 +11,9 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// Patience is how long a container waits for a dependency that cannot be observed.
-// It covers machines that boot at different speeds. After that, a node that is cut
-// off from its managers is of more use with its containers running.
+// Patience is how long a container waits for a dependency that cannot be observed,
+// or that need only start and cannot. It covers machines that boot at different
+// speeds. After that, the container is of more use running.
 const Patience = 2 * time.Minute
 
 // askTimeout leaves the leader time for its probes.
@@ -33,41 +33,45 @@ type GateConfig struct {
 type Gate struct {
 	cfg GateConfig
 
-	mu           sync.Mutex
-	unknownSince map[[2]string]time.Time // by stack and service; guarded by mu
+	mu    sync.Mutex
+	waits map[[2]string]*wait // by stack and service; guarded by mu
 }
 
 // NewGate returns a gate.
 func NewGate(cfg GateConfig) *Gate {
-	return &Gate{cfg: cfg, unknownSince: map[[2]string]time.Time{}}
+	return &Gate{cfg: cfg, waits: map[[2]string]*wait{}}
 }
 
 // WaitsFor names what a service still needs, or returns "" if it may start.
 func (g *Gate) WaitsFor(ctx context.Context, stackName, name string) string {
-	v := g.verdict(ctx, stackName, name)
-	waited := g.timeUnknown([2]string{stackName, name}, v)
-	switch {
-	case !v.Unknown:
+	w := g.waitOf(stackName, name)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.fresh(time.Now()) {
+		v := g.verdict(ctx, stackName, name)
+		if ctx.Err() != nil { // the other replicas must not see the result of an aborted request
+			return "its dependencies"
+		}
+		w.record(v, time.Now())
+	}
+	switch v := w.verdict; {
+	case !v.Limited:
 		return v.WaitsFor
-	case waited < Patience:
+	case w.spent < Patience:
 		return fmt.Sprintf("%s (for at most %.0f minutes)", v.WaitsFor, Patience.Minutes())
 	}
-	g.cfg.Log.Warn("a container starts although the state of its dependency is unknown", "stack", stackName, "service", name, "dependency", v.WaitsFor)
+	g.cfg.Log.Warn("a container stops waiting for its dependency and starts", "stack", stackName, "service", name, "dependency", w.verdict.WaitsFor)
 	return ""
 }
 
-// timeUnknown returns for how long all verdicts on a service have been unknown.
-func (g *Gate) timeUnknown(key [2]string, v Verdict) time.Duration {
+func (g *Gate) waitOf(stackName, name string) *wait {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !v.Unknown {
-		delete(g.unknownSince, key)
-		return 0
+	key := [2]string{stackName, name}
+	if g.waits[key] == nil {
+		g.waits[key] = &wait{}
 	}
-	if g.unknownSince[key].IsZero() {
-		g.unknownSince[key] = time.Now()
-	}
-	return time.Since(g.unknownSince[key])
+	return g.waits[key]
 }
 
 // verdict asks the leader, and falls back to this node's own containers.
@@ -81,7 +85,7 @@ func (g *Gate) verdict(ctx context.Context, stackName, name string) Verdict {
 	remote := &service{hidden: "no leader can be reached", idle: errors.Is(err, errors.ErrUnsupported)}
 	live, err := g.cfg.Statuses(ctx, stackName)
 	if err != nil {
-		return Verdict{WaitsFor: "its dependencies: " + err.Error(), Unknown: true}
+		return Verdict{WaitsFor: "its dependencies: " + err.Error(), Limited: true}
 	}
 	return decide(fromNode(g.cfg.Assignments(), live, remote), name)
 }

@@ -26,7 +26,7 @@ const (
 // Judge is the leader's verdict on a service. st.Nodes must be filled in.
 func Judge(ctx context.Context, st stack.Status, name string, probe Probe) Verdict {
 	services := fromState(st)
-	if v := decide(services, name); v.WaitsFor != "" {
+	if v := decide(services, name); v.WaitsFor != "" && !v.Limited {
 		return v
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)

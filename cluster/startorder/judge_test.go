@@ -134,3 +134,22 @@ func TestJudgeWaitsForAFailedTaskThatWillBeReplaced(t *testing.T) {
 		t.Error("web may start")
 	}
 }
+
+func TestABrokenBackendHoldsAProxyForALimitedTime(t *testing.T) {
+	for _, c := range []struct {
+		blog, db string
+		want     Verdict
+	}{
+		{"crashing", "healthy", Verdict{"blog, which restarts after exit code 1", true}},
+		{"healthy/down", "healthy", Verdict{"blog, whose node blog1 is down", true}},
+		{"crashing", "healthy/starting", Verdict{"db to be healthy", false}},
+	} {
+		var w world
+		w.add("blog", c.blog)
+		w.add("db", c.db)
+		w.add("proxy", "held", stack.Dependency{Service: "blog", Condition: stack.Started}, stack.Dependency{Service: "db", Condition: stack.Healthy})
+		if got := Judge(t.Context(), w.st, "proxy", w.probe); got != c.want {
+			t.Errorf("blog %s, db %s: got %+v, want %+v", c.blog, c.db, got, c.want)
+		}
+	}
+}
