@@ -41,6 +41,7 @@ type entry struct {
 	overtake   context.CancelCauseFunc // tells the worker that something else is wanted by now
 	withdrawn  bool                    // its container gets no new requests
 	fails      int                     // in a row
+	gated      bool                    // fails counts refusals of the gate
 	renamed    bool                    // its container was given its name, or cannot have it for now
 	retry      time.Time
 }
@@ -429,11 +430,16 @@ const busyAgain = time.Second
 // failed notes a failure and when to try again.
 func (a *Agent) failed(e *entry, err error) {
 	t := e.assignment.Task
+	var dependency *dependencyError
+	gated := errors.As(err, &dependency)
+	if e.gated && !gated { // waiting uses up no tries
+		e.fails = 0
+	}
+	e.gated = gated
 	e.fails++
 	e.retry = time.Now().Add(backoff(e.fails))
 	waits := errors.Is(err, errWaiting) || errors.Is(err, runtime.ErrBusy)
-	var dependency *dependencyError
-	if errors.Is(err, runtime.ErrBusy) || errors.As(err, &dependency) { // nothing is wrong, and somebody waits for the task
+	if errors.Is(err, runtime.ErrBusy) || gated { // nothing is wrong, and somebody waits for the task
 		e.retry = time.Now().Add(min(backoff(e.fails), busyAgain))
 	}
 	level := slog.LevelWarn
