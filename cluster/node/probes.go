@@ -55,6 +55,9 @@ func (p *probes) run(ctx context.Context) error {
 	return p.prober.Run(ctx, report)
 }
 
+// FirewallChanged makes the node test its ports soon.
+func (n *Node) FirewallChanged() { n.current().probes.prober.Recheck() }
+
 // ServeHTTP serves probePath.
 func (p *probes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var req probe.Request

@@ -15,6 +15,7 @@ const (
 	idleInterval    = 10 * time.Second // while all is well
 	troubleInterval = 3 * time.Second
 	confirmInterval = time.Second // while an alarm is about to change
+	recheckDelay    = time.Second // firewall rules change in bursts
 )
 
 // Prober probes a node's neighbours and answers their probes.
@@ -25,6 +26,7 @@ type Prober struct {
 	inbox   inbox
 	survey  atomic.Pointer[survey] // the latest; nil before the first
 	suspect chan struct{}          // capacity 1: a check failed in a neighbour's exchange
+	recheck chan struct{}          // capacity 1: see Recheck
 
 	// Only Run uses these.
 	alarms  alarms
@@ -35,7 +37,7 @@ type Prober struct {
 // New returns the prober of the node with this ID.
 func New(self string, net Network, log *slog.Logger) *Prober {
 	return &Prober{
-		self: self, net: net, log: log, suspect: make(chan struct{}, 1),
+		self: self, net: net, log: log, suspect: make(chan struct{}, 1), recheck: make(chan struct{}, 1),
 		inbox: inbox{receive: net.Receive}, alarms: alarms{raised: map[fault]string{}},
 	}
 }
@@ -61,6 +63,14 @@ func (p *Prober) Run(ctx context.Context, report func(problems []string)) error 
 	return ctx.Err()
 }
 
+// Recheck brings the next spot check forward. It does not block.
+func (p *Prober) Recheck() {
+	select {
+	case p.recheck <- struct{}{}:
+	default:
+	}
+}
+
 func (p *Prober) pause() time.Duration {
 	if len(p.alarms.pending) > 0 {
 		return confirmInterval
@@ -77,6 +87,10 @@ func (p *Prober) awaitTrouble(ctx context.Context) bool {
 			return false
 		case <-p.suspect:
 			return true
+		case <-p.recheck:
+			if !sleep(ctx, recheckDelay) {
+				return false
+			}
 		case <-time.After(idleInterval):
 		}
 	}

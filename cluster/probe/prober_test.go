@@ -56,6 +56,28 @@ func TestTheNodeAtFaultReportsIt(t *testing.T) {
 	}
 }
 
+func TestAChangedFirewallShowsWithinSeconds(t *testing.T) {
+	for _, c := range []struct {
+		rule   func(packet) bool
+		within time.Duration
+		want   string
+	}{
+		{packet.vxlan, 5 * time.Second, "n2 4789/udp blocked"},
+		{func(p packet) bool { return p.check.isTCP() }, 9 * time.Second, "n2 2377/tcp blocked; n2 7946/tcp blocked"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLab(t, 3)
+			time.Sleep(troubleInterval + time.Millisecond) // just after a spot check
+			l.set(drop(func(p packet) bool { return p.to == 2 && c.rule(p) }))
+			l.hosts[1].prober.Recheck()
+			time.Sleep(c.within)
+			if got, _, _ := l.state(); got != c.want {
+				t.Errorf("after %s: got %q, want %q", c.within, got, c.want)
+			}
+		})
+	}
+}
+
 func TestNoFalseAlarm(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	second := func(p packet) bool { return p.from == 2 || p.to == 2 }

@@ -47,14 +47,23 @@ func (p *Prober) sendDatagrams(ctx context.Context, req Request, to Node) Outcom
 	return out
 }
 
-// connectAll runs the TCP probes of an exchange.
+// connectAll runs the TCP probes of an exchange, all at once.
 func (p *Prober) connectAll(ctx context.Context, req Request, to Node) Outcomes {
 	out := Outcomes{}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
 	for _, c := range req.Checks {
-		if c.isTCP() {
-			out[c] = p.connect(ctx, to.addr(c), req.copies())
+		if !c.isTCP() {
+			continue
 		}
+		wg.Go(func() {
+			outcome := p.connect(ctx, to.addr(c), req.copies())
+			mu.Lock()
+			defer mu.Unlock()
+			out[c] = outcome
+		})
 	}
+	wg.Wait()
 	return out
 }
 

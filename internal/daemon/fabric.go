@@ -134,3 +134,16 @@ type tunnel struct {
 func (t tunnel) Ready(local netip.AddrPort, peer netip.Addr) bool {
 	return local.Addr().Is4() == peer.Is4() && t.rules.Admits(peer) && t.Listen(local) == nil
 }
+
+// watchedRules also calls changed when another program has changed the firewall.
+type watchedRules struct {
+	*lb.Rules
+	changed func()
+}
+
+func (r watchedRules) Run(ctx context.Context, wake func()) error {
+	return r.Rules.Run(ctx, func() {
+		wake()
+		r.changed()
+	})
+}

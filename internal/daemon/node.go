@@ -216,7 +216,7 @@ func (n *node) openNetwork(context.Context) error {
 	n.closers = append(n.closers, names.Close)
 	n.network = overlaynet.New(overlaynet.Options{
 		RunDir: n.cfg.RunDir, Log: log, Source: source{n.cluster}, Links: n.links, Names: names,
-		Rules: n.rules, Ports: n.ports,
+		Rules: watchedRules{n.rules, n.cluster.FirewallChanged}, Ports: n.ports,
 	})
 	return nil
 }
