@@ -36,6 +36,9 @@ func problemLabels(r nodeRow) string {
 			labels = append(labels, label)
 		}
 	}
+	if r.Status == "Down" && len(labels) > 0 { // they may have been mended, or be why it is down
+		return "last known: " + strings.Join(labels, ", ")
+	}
 	return strings.Join(labels, ", ")
 }
 

@@ -26,6 +26,7 @@ func TestNodeListShowsProblems(t *testing.T) {
 		{"healthy", table.Options{Width: -1}, healthy, "ENGINE VERSION\n", "PROBLEMS", false},
 		{"healthy as JSON", table.Options{Format: "json"}, healthy, `"Self":false}`, "Problems", false},
 		{"pipe", table.Options{Width: -1}, troubled, "   " + labels, "open it", true},
+		{"down", table.Options{Width: -1}, nodeRow{Hostname: "n2", Status: "Down", Problems: troubled.Problems}, "last known: " + labels, "open it", true},
 		{"narrow terminal", table.Options{Width: 80}, troubled, "\nproblem on n2: " + labels, "PROBLEMS", true},
 		{"JSON", table.Options{Format: "json"}, troubled, `"Problems":["4789/udp blocked: open it",`, "problem on", false},
 	} {
