@@ -19,10 +19,9 @@ import (
 // api.BuildResult to the standard output.
 func Main([]string) int {
 	logrus.SetOutput(io.Discard) // of BuildKit's code: it is no part of what a build says
-	// Stop building if the parent process is killed.
-	_ = unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGTERM), 0, 0, 0)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	whenOrphaned(stop)
 
 	var order api.BuildOrder
 	var result api.BuildResult
@@ -41,4 +40,18 @@ func Main([]string) int {
 		return 1
 	}
 	return 0
+}
+
+// whenOrphaned calls f when the parent process has ended. The kernel also sends the
+// signal when only the parent's forking thread ends, so the parent's ID decides.
+func whenOrphaned(f func()) {
+	parent, signals := os.Getppid(), make(chan os.Signal, 1)
+	signal.Notify(signals, unix.SIGUSR1)
+	_ = unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGUSR1), 0, 0, 0)
+	go func() {
+		for os.Getppid() == parent {
+			<-signals
+		}
+		f()
+	}()
 }
