@@ -2,12 +2,15 @@ package consensus
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 func (v *voters) until(what string, done func() bool) {
@@ -169,6 +172,35 @@ func TestDivergedManagerStartsOver(t *testing.T) {
 	}
 	v.start("a", true)
 	v.allHave("late", "")
+}
+
+// A snapshot of a virtual machine with its memory brings back a leader in its old term.
+func TestLeaderThatForgotEntriesStepsDown(t *testing.T) {
+	t.Parallel()
+	v := mustVoters(t, 2, nil)
+	data, err := put("late", "kept").Encode()
+	must(t, err)
+	v.steady(func(lead *voter) error {
+		id, last := v.others(lead.cfg.ID)[0], lastPosition(lead.raft)
+		forgotten := raft.AppendEntriesRequest{
+			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(lead.cfg.ID), Addr: []byte(lead.cfg.ID)},
+			Term:      last.Term, PrevLogEntry: last.Index, PrevLogTerm: last.Term,
+			Entries: []*raft.Log{{Index: last.Index + 1, Term: last.Term, Data: data}},
+		}
+		var resp raft.AppendEntriesResponse
+		if err := lead.net.NetworkTransport.AppendEntries(raft.ServerID(id), raft.ServerAddress(id), &forgotten, &resp); err != nil || !resp.Success {
+			return errors.Join(err, errors.New("the entry was refused"))
+		}
+		v.until("an election", func() bool {
+			lead.net.setCompared(raft.ServerID(id), 0) // as after a broken connection
+			if v.node(id).hasDiverged() {
+				t.Fatal("the intact manager gives up its log")
+			}
+			return lead.Indexes().Term > last.Term
+		})
+		return nil
+	})
+	v.allHave("late", "kept")
 }
 
 func TestSampleContradicts(t *testing.T) {

@@ -17,6 +17,10 @@ import (
 // but keep the commands' effects, and the managers' states would differ for good.
 var ErrDiverged = errors.New("this manager has confirmed changes that the leader lacks")
 
+// errForgotten means that a follower has entries from this leader that the leader
+// lacks. A virtual machine that is put back with its memory still leads.
+var errForgotten = errors.New("this leader has forgotten entries that it had sent")
+
 // fingerprint identifies an entry. Index and term are not enough, because managers
 // that have forgotten a term use it a second time.
 type fingerprint struct {
@@ -73,6 +77,10 @@ func (a *auditor) mayReplicate(id string, term uint64) error {
 	verdict := a.report(hasDiverged)
 	if verdict.Term != term || !a.l.Leading() {
 		return raft.ErrNotLeader // a successor may have cut this log meanwhile
+	}
+	if s.Last.Term == term && a.l.net.contact(raft.ServerID(id), term).match > 0 {
+		a.l.cfg.Log.Error("this machine was put back to an old copy while it led: it steps down", "witness", id)
+		return errForgotten
 	}
 	a.l.cfg.Log.Error("a manager has confirmed changes that this leader lacks; its log says where it saves them", "manager", id)
 	verdict.Sample = s

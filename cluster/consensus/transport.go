@@ -72,6 +72,16 @@ func (t *transport) compareLogs(id raft.ServerID, term uint64) error {
 	return nil
 }
 
+// deposeIfForgotten turns errForgotten into an answer with a higher term, because raft
+// has no call that makes a leader step down. It returns other errors unchanged.
+func deposeIfForgotten(err error, term uint64, answer *uint64) error {
+	if !errors.Is(err, errForgotten) {
+		return err
+	}
+	*answer = term + 1
+	return nil
+}
+
 func (t *transport) setCompared(id raft.ServerID, term uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -89,7 +99,7 @@ func (t *transport) Close() error {
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if args.PrevLogEntry > 0 || len(args.Entries) > 0 { // a heartbeat never waits
 		if err := t.compareLogs(id, args.Term); err != nil {
-			return err
+			return deposeIfForgotten(err, args.Term, &resp.Term)
 		}
 	}
 	sent := time.Now()
@@ -110,7 +120,7 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 // InstallSnapshot sends a whole state and notes the answer.
 func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if err := t.compareLogs(id, args.Term); err != nil {
-		return err
+		return deposeIfForgotten(err, args.Term, &resp.Term)
 	}
 	sent := time.Now()
 	if err := t.NetworkTransport.InstallSnapshot(id, target, args, resp, data); err != nil {
