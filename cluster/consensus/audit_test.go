@@ -243,3 +243,14 @@ func TestGenerationIsToldOnlyWhenDurable(t *testing.T) {
 		t.Error("an interrupted write looks like an old copy")
 	}
 }
+
+func TestOlderReleaseIsAskedOnce(t *testing.T) {
+	calls := 0
+	err := redial(func() error {
+		calls++
+		return errNoReports
+	})
+	if calls != 1 || !errors.Is(err, errNoReports) {
+		t.Errorf("%d calls: %v", calls, err)
+	}
+}

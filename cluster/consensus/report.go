@@ -89,12 +89,13 @@ func (t *transport) exchange(id string, own report) (report, error) {
 	req := raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: reportProtocol, Addr: data}}
 	var resp raft.RequestVoteResponse
 	err = redial(func() error {
-		return t.NetworkTransport.RequestVote(raft.ServerID(id), raft.ServerAddress(id), &req, &resp)
+		err := t.NetworkTransport.RequestVote(raft.ServerID(id), raft.ServerAddress(id), &req, &resp)
+		if err != nil && err.Error() == raft.ErrUnsupportedProtocol.Error() { // it arrives as text
+			return errNoReports
+		}
+		return err
 	})
 	if err != nil {
-		if err.Error() == raft.ErrUnsupportedProtocol.Error() { // it arrives as text
-			err = errNoReports
-		}
 		return report{}, err
 	}
 	var theirs report

@@ -194,7 +194,7 @@ func redial(call func() error) error {
 	start := time.Now()
 	for i := 0; ; i++ {
 		err := call()
-		if err == nil || i == pooled || time.Since(start) > heartbeat/4 {
+		if err == nil || errors.Is(err, errNoReports) || i == pooled || time.Since(start) > heartbeat/4 {
 			return err
 		}
 	}
