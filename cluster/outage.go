@@ -58,3 +58,9 @@ func explainOldData(o consensus.Obstacles, self string, name func(id string) str
 	}
 	return fmt.Sprintf("%s; bring back %s, which may have the latest changes", cause, names(o.Silent))
 }
+
+// Generations returns the highest known generation of each manager's disk, by node ID.
+func (m *Manager) Generations() map[string]uint64 { return m.raft.Generations() }
+
+// SoleGeneration returns this disk's generation, or nil unless this is the only voter.
+func (m *Manager) SoleGeneration() *uint64 { return m.raft.SoleGeneration() }

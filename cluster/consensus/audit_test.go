@@ -144,6 +144,28 @@ func TestRevertedManagerCanBeForced(t *testing.T) {
 	v.allHave("k", "old")
 }
 
+func TestSoleVoterLooksOldUntilItIsForced(t *testing.T) {
+	t.Parallel()
+	v := mustVoters(t, 1, nil)
+	revert := v.copyDisk("a")
+	b := v.join("b")
+	v.remembers("b", "a")
+	if v.node("a").SoleGeneration() != nil {
+		t.Error("one of two voters says that it is alone")
+	}
+	v.crash("b")
+	revert()
+	a, known := v.start("a", true), b.Generations()["a"]
+	if got := *a.SoleGeneration(); got >= known {
+		t.Errorf("the copy has generation %d, b knows %d", got, known)
+	}
+	v.crash("a")
+	must(t, Recover(Config{Dir: a.cfg.Dir, ID: "a"}))
+	if got := *v.start("a", true).SoleGeneration(); got < known {
+		t.Errorf("the forced copy has generation %d, b knows %d", got, known)
+	}
+}
+
 func TestDivergedManagerStartsOver(t *testing.T) {
 	t.Parallel()
 	v := mustVoters(t, 3, nil)

@@ -97,6 +97,19 @@ func (g *generations) raise() error {
 	})
 }
 
+// forcedLead is more generations than a manager can start in centuries.
+const forcedLead = 1 << 32
+
+// overtake starts a generation beyond all that others can remember, because the user
+// has chosen this disk, however old it is.
+func (g *generations) overtake() error {
+	return g.save(func(f *generationFile) bool {
+		f.Own = f.Seen[g.self] + forcedLead
+		f.Seen[g.self] = f.Own
+		return true
+	})
+}
+
 // forfeit marks this disk as reverted, before its log is discarded.
 func (g *generations) forfeit() error {
 	return g.save(func(f *generationFile) bool {
@@ -137,4 +150,16 @@ func (g *generations) save(change func(*generationFile) bool) error {
 	}
 	g.dirty = !maps.Equal(g.now.Seen, next.Seen)
 	return nil
+}
+
+// Generations returns the highest known generation of each manager's disk, by node ID.
+func (l *Log) Generations() map[string]uint64 { return l.files.generations.seen() }
+
+// SoleGeneration returns this disk's generation if this manager is the only voter, and
+// nil otherwise. No election has then checked the disk.
+func (l *Log) SoleGeneration() *uint64 {
+	if !l.alone() {
+		return nil
+	}
+	return new(l.Generations()[l.cfg.ID])
 }

@@ -28,6 +28,10 @@ type ClientConfig struct {
 	Boot     string                 // identifies the running system across restarts of the daemon
 	Refused  func(reason string)    // called when the leader refuses this machine as a clone
 	Log      *slog.Logger
+
+	// Vet returns an error for a leader that this node must not follow. sole is the
+	// result of its ServerConfig.Sole.
+	Vet func(ctx context.Context, leader string, sole *uint64) error
 }
 
 // Client is a node's side of the protocol, and the agent's source of tasks.

@@ -39,7 +39,7 @@ type attempt struct {
 // leads, it dials the managers at short intervals and follows their redirections.
 func (c *Client) findLeader(ctx context.Context, local *Server, hint leaderHint) (connection, error) {
 	if local != nil {
-		a := c.handshake(c.cfg.Node, local.pipe(ctx), hint.lost)
+		a := c.handshake(ctx, c.cfg.Node, local.pipe(ctx), hint.lost)
 		return a.connection, a.err
 	}
 	results, dialled := make(chan attempt), map[string]context.CancelFunc{}
@@ -91,7 +91,7 @@ func (c *Client) dial(ctx context.Context, node, lost string, results chan<- att
 		timeout.Stop()
 		a := attempt{err: err}
 		if err == nil {
-			a = c.handshake(node, st, lost)
+			a = c.handshake(ctx, node, st, lost)
 		}
 		if a.err != nil {
 			a.err = fmt.Errorf("call manager %s: %w", node, a.err)
@@ -103,7 +103,7 @@ func (c *Client) dial(ctx context.Context, node, lost string, results chan<- att
 }
 
 // handshake sends the hello and receives the answer, which may take an election.
-func (c *Client) handshake(node string, st clientStream, lost string) attempt {
+func (c *Client) handshake(ctx context.Context, node string, st clientStream, lost string) attempt {
 	h := &hello{Protocol: protocol, Description: c.cfg.Describe().bounded(), Boot: c.cfg.Boot, Lost: lost}
 	c.replica.fillHello(h)
 	if err := st.send(&fromClient{Hello: h}); err != nil {
@@ -118,6 +118,11 @@ func (c *Client) handshake(node string, st clientStream, lost string) attempt {
 			c.cfg.Refused(m.Bye.Reason)
 		}
 		return attempt{redirect: m.Bye.Leader, err: errors.New(m.Bye.Reason)}
+	}
+	if c.cfg.Vet != nil {
+		if err := c.cfg.Vet(ctx, node, m.Welcome.Sole); err != nil {
+			return attempt{err: err}
+		}
 	}
 	return attempt{connection: connection{node, st, m.Welcome.Terms}}
 }

@@ -49,7 +49,7 @@ func FuzzFromClient(f *testing.F) {
 func FuzzFromServer(f *testing.F) {
 	addSeeds(f, []fromServer{
 		{Update: newLink(f, sampleCore(), newReplica()).parts()[0]},
-		{Ack: &ack{Seq: 1, Terms: DefaultTerms(1)}}, {Bye: &bye{Leader: "x"}}, {Welcome: &welcome{protocol, DefaultTerms(5)}},
+		{Ack: &ack{Seq: 1, Terms: DefaultTerms(1)}}, {Bye: &bye{Leader: "x"}}, {Welcome: &welcome{Protocol: protocol, Terms: DefaultTerms(5)}},
 	})
 	f.Add([]byte(`{"update":{"topics":[{"topic":"net","of":4,"news":{"clear":[0,3],"gone":["endpoint/t"],"items":[{"key":"service/a/b","data":{"service":"a/b"}}]}},{"topic":"x","end":true}]}}`))
 	f.Add([]byte(`{"update":{"gone":["t1"],"tasks":[{"task":{"id":"t"},"service":"unknown"}]}}`))

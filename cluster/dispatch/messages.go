@@ -79,8 +79,9 @@ type fromServer struct {
 }
 
 type welcome struct {
-	Protocol int   `json:"protocol"`
-	Terms    Terms `json:"terms"`
+	Protocol int     `json:"protocol"`
+	Terms    Terms   `json:"terms"`
+	Sole     *uint64 `json:"sole,omitempty"` // see ServerConfig.Sole
 }
 
 // ack grants a lease from the moment the heartbeat was sent.

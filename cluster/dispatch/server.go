@@ -22,6 +22,7 @@ type ServerConfig struct {
 	LeaderChanged func() <-chan struct{}                // closed when Leader may answer differently
 	Peer          func(net.Conn) (node string, ok bool) // at the other end of an authenticated connection
 	Terms         func(nodes int) Terms                 // nil: DefaultTerms
+	Sole          func() *uint64                        // the generation of this manager's disk while it is the only voter
 	Log           *slog.Logger
 }
 

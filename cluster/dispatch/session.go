@@ -198,7 +198,11 @@ func (s *session) sendBatch(ctx context.Context, sub *subscription, first bool) 
 
 // sendLoop is the only writer of the stream. It flushes the outbox between updates.
 func (s *session) sendLoop(ctx context.Context) error {
-	err := s.stream.send(&fromServer{Welcome: &welcome{protocol, s.term.leaseTerms()}})
+	w := &welcome{Protocol: protocol, Terms: s.term.leaseTerms()}
+	if sole := s.term.server.cfg.Sole; sole != nil {
+		w.Sole = sole()
+	}
+	err := s.stream.send(&fromServer{Welcome: w})
 	for err == nil {
 		select {
 		case <-ctx.Done():

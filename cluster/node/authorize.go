@@ -21,6 +21,9 @@ func (ms *membership) authorize(p identity.Peer, proto string) error {
 		return errors.New(ms.identityProblem())
 	}
 	role, known := ms.roleOf(p)
+	if proto == port.ProtoRaft && p.Role == stack.RoleManager && role != stack.RoleManager {
+		ms.oldCopies.noteUnknownManager(ms.currentManager())
+	}
 	switch {
 	case proto == port.ProtoRaft && ms.isVoter(p.Node):
 		return nil // a demoted voter may have to vote for its own removal

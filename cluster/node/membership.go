@@ -30,6 +30,7 @@ type membership struct {
 	port      *port.Port
 	probes    *probes
 	locator   locator
+	oldCopies oldCopies
 	inventory inventory    // covers all nodes while this one leads
 	fetches   imageFetches // image copies that the leader has requested
 
@@ -73,6 +74,7 @@ func (n *Node) openMembership(ctx context.Context, m *memberRecord) (_ *membersh
 	}
 	ms.clone = ms.standing() == refused
 	ms.locator.ms = ms
+	ms.oldCopies = oldCopies{ms: ms, found: make(chan string, 1)}
 	ms.port = port.New(port.Config{Node: ms.node, Identity: n.id, Resolver: ms, Authorize: ms.authorize, Log: n.log.With("part", "port")})
 	ms.probes = newProbes(ms)
 	ms.port.HandleHTTP(ms.handler())
@@ -88,7 +90,7 @@ func (n *Node) openMembership(ctx context.Context, m *memberRecord) (_ *membersh
 	client := dispatch.NewClient(dispatch.ClientConfig{
 		Node: ms.node, Cluster: ms.cluster, Dial: ms.dialSession, Managers: ms.locator.managers, Local: ms.localLeader, Wake: ms.leaderChanged, Describe: ms.describe,
 		Cache: filepath.Join(n.dir, "assignments.json"), Log: n.log.With("part", "session"),
-		Boot: n.cfg.Boot, Refused: n.machine.refuse,
+		Boot: n.cfg.Boot, Refused: n.machine.refuse, Vet: ms.oldCopies.vet,
 	})
 	ms.mu.Lock()
 	ms.client = client
@@ -126,7 +128,7 @@ func (ms *membership) openManager(ctx context.Context) error {
 		return err
 	}
 	s = dispatch.NewServer(dispatch.ServerConfig{
-		Node: ms.node, Leader: m.Leader, LeaderChanged: m.LeaderChanged, Peer: peerOf, Log: ms.n.log.With("part", "sessions"),
+		Node: ms.node, Leader: m.Leader, LeaderChanged: m.LeaderChanged, Peer: peerOf, Sole: m.SoleGeneration, Log: ms.n.log.With("part", "sessions"),
 	})
 	ms.mu.Lock()
 	ms.manager, ms.server = m, s
@@ -255,6 +257,7 @@ func (ms *membership) startMemberLoops() {
 		ms.group.Go(func() error { return ms.locator.announce(ms.ctx) })
 	}
 	ms.group.Go(func() error { return ms.detectRemoval(ms.ctx) })
+	ms.group.Go(func() error { return ms.oldCopies.report(ms.ctx) })
 	ms.group.Go(ms.once(ms.ctx, standing.mayConnect, ms.runGossip))
 	ms.group.Go(ms.once(ms.ctx, standing.mayConnect, ms.probes.run))
 	ms.group.Go(func() error { return ms.guardIdentity(ms.ctx) })

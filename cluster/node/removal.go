@@ -65,8 +65,11 @@ func (ms *membership) detectRemoval(ctx context.Context) error {
 		var st standingResponse
 		err := ms.callLeaderOnce(limited, port.MembershipPath, struct{}{}, &st)
 		cancel()
+		if err == nil {
+			err = ms.oldCopies.vet(ctx, st.Leader, st.Sole)
+		}
 		if err != nil {
-			continue // no leader answered
+			continue // no real leader answered
 		}
 		if st.Member {
 			wait = requestTimeout

@@ -29,6 +29,10 @@ type standingRequest struct {
 type standingResponse struct {
 	Member  bool             `json:"member"`
 	Verdict *cluster.Verdict `json:"verdict,omitempty"` // nil from an older release
+
+	// These let the receiver check that the answer does not come from an old copy.
+	Leader string  `json:"leader,omitempty"`
+	Sole   *uint64 `json:"sole,omitempty"`
 }
 
 // isClaim reports whether the sender waits for permission to act as the node.
@@ -98,7 +102,7 @@ func (ms *membership) decideStanding(ctx context.Context, m *cluster.Manager, re
 	}
 	node := req.Claim.Node
 	if _, member := m.RoleOf(node); !member || req.Standing == "" {
-		return standingResponse{Member: member}, nil
+		return standingResponse{Member: member, Leader: ms.node, Sole: m.SoleGeneration()}, nil
 	}
 	var v cluster.Verdict
 	switch {

@@ -22,6 +22,8 @@ const (
 type progress struct {
 	Index  uint64         `json:"index"`           // of the last update from a leader
 	Outage cluster.Outage `json:"outage,omitzero"` // on a manager
+
+	Generations map[string]uint64 `json:"generations,omitempty"` // on a manager
 }
 
 func (ms *membership) handleProgress(w http.ResponseWriter, _ *http.Request) {
@@ -30,7 +32,7 @@ func (ms *membership) handleProgress(w http.ResponseWriter, _ *http.Request) {
 		p.Index = c.Index()
 	}
 	if m := ms.currentManager(); m != nil {
-		p.Outage = m.Outage()
+		p.Outage, p.Generations = m.Outage(), m.Generations()
 	}
 	writeResponse(w, p)
 }

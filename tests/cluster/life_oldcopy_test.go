@@ -149,3 +149,41 @@ func TestAWorkerHasSeenMoreThanTheManager(t *testing.T) {
 	c.logsSoon(worker, `ERROR msg="confirmed changes are lost`)
 	c.shows(manager, worker.Name, "Ready Active")
 }
+
+func TestACopyOfTheOnceOnlyManagerIsNotFollowed(t *testing.T) {
+	t.Parallel()
+	c := New(t, "a copy from before the second manager leads by itself, but neither demotes nor removes anybody", 1, 1)
+	first, second := c.Hosts[0], c.Hosts[1]
+	id, image := first.NodeID(), first.CopyDisk()
+	c.Run(first, "node", "promote", second.Name)
+	netlab.Eventually(c, time.Minute, "the second manager remembers the first one's disk", func() error {
+		if generationOf(id, second) == 0 {
+			return os.ErrNotExist
+		}
+		return nil
+	})
+	c.printsSoon(first, "Reachable", "node", "ls")
+	worker := c.Lab.Host()
+	worker.Join(first, "worker")
+	c.shows(worker, worker.Name, "Ready Active")
+	c.storeLabel("late", first, second)
+	c.printsSoon(worker, "Reachable", "node", "ls") // a worker asks no manager that is down
+	c.Step("all three say what has happened", func() {
+		first.PowerOff()
+		first.RestoreDisk(image)
+		first.PowerOn()
+		warning := first.Name + " has data from when it was the only manager"
+		c.logsSoon(second, warning)
+		c.logsSoon(worker, warning)
+		c.printsSoon(first, "manager with old data", "node", "ls")
+		c.printsSoon(second, "whose state you want to keep", "info")
+	})
+	c.Step("the advice keeps the real state", func() {
+		c.Run(second, "swarm", "init", "--force-new-cluster")
+		c.labelsWith(second, "late")
+		c.printsSoon(worker, "late", "node", "inspect", "--format", "{{.Spec.Labels}}", id)
+		c.Run(first, "swarm", "leave", "--force")
+		first.Join(second, "manager")
+		c.printsSoon(first, "late", "node", "inspect", "--format", "{{.Spec.Labels}}", id)
+	})
+}
