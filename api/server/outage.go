@@ -8,13 +8,18 @@ import (
 	"github.com/dhow-project/dhow/internal/durable"
 )
 
-// readOnly reports whether this node is the only manager and cannot write its log.
+// readOnly reports whether the only manager cannot write its log. A worker has to ask
+// it, and does so only without a session.
 func (s *server) readOnly(r *http.Request) bool {
 	if s.Outage == nil {
 		return false
 	}
-	_, err := s.Node.Manager()
-	return err == nil && s.Outage(r.Context()).ReadOnly
+	if _, err := s.Node.Manager(); err != nil {
+		if _, led := s.Cluster.Leader(); led || len(s.managers()) != 1 {
+			return false
+		}
+	}
+	return s.Outage(r.Context()).ReadOnly
 }
 
 // explainOutage handles a request that no leader has served. It puts a known cause in
