@@ -117,6 +117,26 @@ func TestOneOfTwoManagersLosesItsPast(t *testing.T) {
 	}
 }
 
+// The others remember the generation of a disk that a demotion has emptied.
+func TestManagerThatIsPromotedAgainVotes(t *testing.T) {
+	t.Parallel()
+	v := mustVoters(t, 3, nil)
+	v.write(put("k", "kept"))
+	v.remembers("a", "c")
+	v.remembers("b", "c")
+	v.crash("c")
+	v.steady(func(lead *voter) error { return lead.Remove(v.within(20*time.Second), "c", true) })
+	must(t, os.RemoveAll(filepath.Join(v.dir, "c")))
+	v.ids = v.others("c")
+	v.join("c")
+	v.acquainted()
+	v.remembers("b", "c")
+	v.close()
+	v.start("b", true)
+	v.start("c", true)
+	v.allHave("k", "kept")
+}
+
 func TestWitnessHoldsElectionsUntilAllManagersAnswer(t *testing.T) {
 	t.Parallel()
 	var seen atomic.Uint64

@@ -74,8 +74,12 @@ func TestFullDiskOfOneManager(t *testing.T) {
 	if lead := v.leader().cfg.ID; lead == full {
 		t.Error("who cannot write still leads")
 	}
+	v.until("the follower to name its disk", func() bool { return errors.Is(v.node(full).Obstacles().Disk, syscall.ENOSPC) })
 	free()
 	v.equal()
+	if n := v.node(full); n.Obstacles().Disk != nil || n.files.generations.reverted() {
+		t.Errorf("the disk still counts as full, or as an old copy: %+v", n.Obstacles())
+	}
 	v.crash(full)
 	v.start(full, false)
 	v.equal()
