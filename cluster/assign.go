@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/dhow-project/dhow/cluster/binding"
 	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/cluster/vault"
 	"github.com/dhow-project/dhow/stack"
@@ -35,6 +36,7 @@ func (m *Manager) Assignments(node string) []stack.Assignment {
 			a.Service, a.Hash = sv.SpecOf(t.Version)
 		}
 		if a.Service != nil {
+			a.Volumes = binding.Expected(snap, node, s.Spec.LocalVolumes(a.Service))
 			a.Auth = m.vault.Login(s, a.Service)
 			a.Secrets = m.contentsOf(snap, vault.Secret, a.Service.Container.Secrets, func(key string) string { return s.Spec.Secrets[key].Name })
 			a.Configs = m.contentsOf(snap, vault.Config, a.Service.Container.Configs, func(key string) string { return s.Spec.Configs[key].Name })

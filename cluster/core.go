@@ -107,6 +107,7 @@ func (c core) Touched(since uint64) dispatch.Touched {
 	for _, t := range list {
 		switch t.Table {
 		case state.TableVolume:
+			out.Nodes[t.Node] = nil // assignments carry the volume's ID
 			if v := snap.Volume(t.Key); v == nil || wasRestored(v) {
 				out.View = true
 			}

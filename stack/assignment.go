@@ -10,6 +10,7 @@ type Assignment struct {
 	Secrets map[string][]byte // by key
 	Configs map[string][]byte // by key
 	Auth    *RegistryAuth     // for the registry of the service's image, as given with the deployment; nil: what the node knows
+	Volumes map[string]string // by name, the DiskVolume.ID of each volume that the node is known to have
 }
 
 // TaskReport is what a node observed of one task.

@@ -63,3 +63,17 @@ func TestALostVolumeIsNotCreatedEmpty(t *testing.T) {
 		})
 	}
 }
+
+func TestExpectTellsALossFromARemoval(t *testing.T) {
+	m := volumestest.Open(t, volumestest.Config(t))
+	if m.Expect("db", "newer") == nil {
+		t.Error("a volume that this disk never had is accepted")
+	}
+	v, err := m.Create(t.Context(), volumes.Spec{Name: "db"})
+	if m.Expect("db", "newer") == nil {
+		t.Error("another volume of that name is accepted")
+	}
+	if err := errors.Join(err, m.Expect("db", v.ID()), m.Remove(t.Context(), "db", false), m.Expect("db", v.ID())); err != nil {
+		t.Error(err)
+	}
+}

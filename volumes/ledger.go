@@ -116,6 +116,22 @@ func (m *Manager) checkNotLost(name string) error {
 		"to start empty, run `dhow volume rm --force %[1]s` on this node: %[3]w", name, m.root, runtime.ErrConflict)
 }
 
+// Expect fails if the volume with this ID is neither here nor was removed on purpose.
+// The ID comes from the managers, because a disk that was set back has an old ledger
+// too. An empty ID matches anything.
+func (m *Manager) Expect(name, id string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if id == "" || slices.Contains(m.ledger.Removed, id) {
+		return nil
+	}
+	if e := m.vols[name]; e != nil && (e.v.ID() == id || e.v.ID() == "") {
+		return nil
+	}
+	return fmt.Errorf("the volume %s that services used is missing from %s: mount its disk and restart the daemon, or `dhow volume restore` it: %w",
+		name, m.root, runtime.ErrConflict)
+}
+
 // forgetLost gives up a lost volume. It reports whether there was one.
 func (m *Manager) forgetLost(name string) bool {
 	m.mu.Lock()

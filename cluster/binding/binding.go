@@ -24,6 +24,19 @@ func toCopy(v state.Volume, c *state.VolumeCopy) *state.Volume {
 	return &v
 }
 
+// Expected returns, by name, the IDs of those volumes that a node must already have.
+func Expected(snap *state.Snapshot, node string, volumes []stack.Volume) (ids map[string]string) {
+	for _, want := range volumes {
+		if v := snap.Volume(want.Name); v != nil && v.Node == node && v.ID != "" {
+			if ids == nil {
+				ids = map[string]string{}
+			}
+			ids[v.Name] = v.ID
+		}
+	}
+	return ids
+}
+
 // Forget gives up the copy of a volume on a node, and the binding if it names that
 // node. Without a node it gives up the binding and all copies on nodes that are down.
 // A live node reports its removals itself.

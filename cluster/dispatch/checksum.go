@@ -49,10 +49,19 @@ func taskSum(t *taskValue) uint64 {
 	status := t.Task.Status
 	t.Sum, t.Task.Status = 0, stack.TaskStatus{}
 	h := hasher(fnvOffset)
-	h.value(reflect.ValueOf(t).Elem())
+	v := reflect.ValueOf(t).Elem()
+	for i := range v.NumField() {
+		if f := v.Field(i); i < releasedTaskFields || !f.IsZero() {
+			h.value(f)
+		}
+	}
 	t.Task.Status = status
 	return uint64(h)
 }
+
+// releasedTaskFields is the number of fields that taskValue had in the first release.
+// Later ones count only when set, so that an upgrade does not resend every task.
+const releasedTaskFields = 8
 
 const (
 	fnvOffset = 14695981039346656037

@@ -18,11 +18,12 @@ type taskValue struct {
 	Secrets map[string]string   `json:"secrets,omitzero"` // references by key
 	Configs map[string]string   `json:"configs,omitzero"`
 	Auth    *stack.RegistryAuth `json:"auth,omitempty"`
+	Volumes map[string]string   `json:"volumes,omitempty"`
 }
 
 // size estimates the encoded length. Measuring it would cost as much as sending it.
 func (t *taskValue) size() int {
-	return 768 + len(t.Task.Status.Message) + 128*(len(t.Task.Anonymous)+len(t.Task.Status.Anonymous)) + 64*(len(t.Secrets)+len(t.Configs))
+	return 768 + len(t.Task.Status.Message) + 128*(len(t.Task.Anonymous)+len(t.Task.Status.Anonymous)) + 64*(len(t.Secrets)+len(t.Configs)+len(t.Volumes))
 }
 
 // ownTables is what the leader remembers of the tables that only one node reads.
@@ -97,7 +98,7 @@ func splitAssignment(a *stack.Assignment, cache *specCache) (t *taskValue, specs
 		specs = append(specs, s)
 		return s.Ref
 	}
-	t = &taskValue{Task: a.Task, Hash: a.Hash, Auth: a.Auth}
+	t = &taskValue{Task: a.Task, Hash: a.Hash, Auth: a.Auth, Volumes: a.Volumes}
 	if a.Service != nil {
 		t.Service = ref(serviceSpec, a.Service)
 	}
@@ -126,7 +127,7 @@ func (t *taskValue) assignment(received, stored table) (a stack.Assignment, err 
 			return data
 		})
 	}
-	a = stack.Assignment{Task: t.Task, Hash: t.Hash, Auth: t.Auth}
+	a = stack.Assignment{Task: t.Task, Hash: t.Hash, Auth: t.Auth, Volumes: t.Volumes}
 	if t.Service != "" {
 		a.Service, _ = find(serviceSpec, t.Service).(*stack.Service)
 	}

@@ -35,3 +35,17 @@ func TestANewLeaderKnowsTheVolumesOfANodeThatIsDown(t *testing.T) {
 		t.Errorf("db is on %q: %s", db.Node, db.Status.Message)
 	}
 }
+
+func TestATaskOnTheWrongCopyStopsWithoutASuccessor(t *testing.T) {
+	w := newWorld(t, 3)
+	w.stack("shop", stack.Service{Name: "db", Replicas: 1, Container: mounts("old")})
+	w.settle()
+	id := w.store.Snapshot().Tasks("shop")[0].ID
+	w.put(state.Change{Status: &state.Status{Task: id, Status: stack.TaskStatus{State: stack.TaskRunning, ContainerID: "c", Followed: stack.DesiredRun}}})
+	w.put(state.Change{Volume: &state.Volume{Name: "shop_old", Node: "n1", Lost: true}})
+	w.now = w.now.Add(time.Second)
+	w.settle()
+	if db := w.store.Snapshot().Task(id); db.Desired != stack.DesiredRemove {
+		t.Errorf("%+v", db)
+	}
+}

@@ -51,13 +51,15 @@ func (r *round) cause(s *service, t *stack.Task) cause {
 		return lost
 	case t.Pin == "" && (n.Availability == stack.Drain || r.in.Eligible != nil && !r.in.Eligible(s.Spec, n)):
 		return evicted
-	case r.in.Stranded != nil && r.in.Stranded(t):
+	case r.stranded(t):
 		return evicted
 	case !s.current(t):
 		return outdated
 	}
 	return stays
 }
+
+func (r *round) stranded(t *stack.Task) bool { return r.in.Stranded != nil && r.in.Stranded(t) }
 
 // ended reports whether a task has ended for good, as far as its node goes.
 func ended(t *stack.Task) bool {
@@ -144,6 +146,8 @@ func (r *round) move(s *service, sl *slot, g gate) {
 		why = fmt.Sprintf("node %s fits no more", name(n))
 	}
 	switch {
+	case s.current(t) && r.stranded(t): // it must not write to the wrong copy while a successor waits
+		r.dismiss(s, t, "its volume is no longer on node "+name(n))
 	case !r.runs(t) || r.stopFirst(s, sl, true) != "" || s.Spec.Deploy.Update != nil && s.Spec.Deploy.Update.Order == "stop-first":
 		r.dismiss(s, t, why)
 	case g.open() && !r.occupied(s, sl):

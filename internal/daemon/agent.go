@@ -119,7 +119,10 @@ func (n *node) takeImage(ctx context.Context, i cluster.StackImage) error {
 // stackVolumes implements agent.Volumes.
 type stackVolumes struct{ m *volumes.Manager }
 
-func (s stackVolumes) Ensure(ctx context.Context, v stack.Volume) error {
+func (s stackVolumes) Ensure(ctx context.Context, v stack.Volume, id string) error {
+	if err := s.m.Expect(v.Name, id); err != nil {
+		return err
+	}
 	if v.External {
 		if _, err := s.m.Inspect(ctx, v.Name); err != nil {
 			return fmt.Errorf("external volume %s: %w", v.Name, err)

@@ -37,7 +37,8 @@ type Images interface {
 // Volumes makes the named volumes of a stack, and removes anonymous ones.
 type Volumes interface {
 	// Ensure makes the volume unless it exists; an external one has to exist.
-	Ensure(ctx context.Context, v stack.Volume) error
+	// With an id, it fails if the volume with that ID was lost.
+	Ensure(ctx context.Context, v stack.Volume, id string) error
 	// Discard removes an anonymous volume. One that a container uses, one that
 	// has a name of its own and one that is not there are left alone.
 	Discard(ctx context.Context, name string) error

@@ -168,7 +168,7 @@ func (a *Agent) volumes(ctx context.Context, as stack.Assignment) error {
 			v.Labels["com.docker.compose.volume"] = m.Source
 			v.Labels["com.docker.compose.version"] = composeVersion
 		}
-		if err := a.cfg.Volumes.Ensure(ctx, v); err != nil {
+		if err := a.cfg.Volumes.Ensure(ctx, v, as.Volumes[v.Name]); err != nil {
 			return fmt.Errorf("volume %s: %w", m.Source, err)
 		}
 	}

@@ -193,3 +193,28 @@ func TestTwoVolumesOfOneName(t *testing.T) {
 		d.prints(d.b.Name+" .*unused copy", "volume", "ls")
 	})
 }
+
+func TestADiskFromBeforeItsVolume(t *testing.T) {
+	t.Parallel()
+	c := New(t, "a machine that was set back does not create the volume of its task again", 1, 1, "busybox:latest")
+	c.Compose(diskStack)
+	d := disks{C: c, manager: c.Hosts[0], a: c.Hosts[1]}
+	d.a.PowerOff()
+	before := d.a.CopyDisk()
+	d.a.PowerOn()
+	d.prints(`(?s)(Ready.*){2}`, "node", "ls")
+	d.create(d.a, "real")
+	d.Run(d.manager, "up", "-d", "--wait")
+	d.a.PowerOff()
+	after := d.a.CopyDisk()
+	d.a.RestoreDisk(before)
+	d.a.PowerOn()
+	d.waits("volume shop_data is missing from the disk")
+	if d.has(d.a, "") {
+		t.Error("an empty volume was created")
+	}
+	d.a.PowerOff()
+	d.a.RestoreDisk(after)
+	d.a.PowerOn()
+	d.sees("real")
+}
