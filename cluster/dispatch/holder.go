@@ -76,8 +76,19 @@ func (n *registration) acquire(s *session) bool {
 	case <-s.holds:
 	default:
 		close(s.holds)
+		s.term.server.changed.notify() // its volumes count from now on
 	}
 	return true
+}
+
+// trustedDescription ignores the volumes of a boot that may be a clone. The leader would
+// take those that it lacks for lost, and stop their tasks on the original.
+func (n *registration) trustedDescription() Description {
+	d := n.description
+	if n.boot != "" && n.boot != n.holder.boot {
+		d.Disk = n.holderDisk
+	}
+	return d
 }
 
 // The reasons for which a machine may not act as its node.

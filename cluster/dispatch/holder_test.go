@@ -68,6 +68,18 @@ func TestASecondMachineIsRefusedAndNeverHasALease(t *testing.T) {
 	}
 }
 
+func TestOnlyTheLeaseHolderReportsVolumes(t *testing.T) {
+	w := newWorld(t)
+	m := w.add("m1", func(int) Terms { return Terms{Beat: time.Second, Lease: testTimeout} })
+	w.lead("m1", newCore())
+	for _, boot := range []string{"original", "clone", "clone"} {
+		w.raw(t.Context(), "n1", "m1", &hello{Protocol: protocol, Boot: boot, Description: Description{Disk: &stack.Disk{ID: boot}}}).update()
+		if got := m.server.Sessions()["n1"].Description.Disk; got.ID != "original" {
+			t.Errorf("the leader uses the disk of the %s", got.ID)
+		}
+	}
+}
+
 func TestARebootIsServedAtOnceButWaitsForTheLease(t *testing.T) {
 	w := newWorld(t)
 	w.add("m1", func(int) Terms { return Terms{Beat: time.Second, Lease: testTimeout} })

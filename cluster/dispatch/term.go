@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/dhow-project/dhow/stack"
 )
 
 // leaderTerm is the server's state while its manager leads: the registered
@@ -29,6 +31,8 @@ type registration struct {
 	heard, leaseEnds time.Time
 	expired          bool // the end of the lease has been announced
 	holder           leaseHolder
+	boot             string      // of description
+	holderDisk       *stack.Disk // as the holder last reported it before this session
 }
 
 func newLeaderTerm(s *Server, core Core) (*leaderTerm, error) {
@@ -92,7 +96,8 @@ func (t *leaderTerm) register(s *session, d Description) bool {
 		t.nodes[s.node] = n
 	}
 	n.disconnect(&bye{Reason: "the node has opened another session"})
-	n.session, n.description = s, d
+	n.holderDisk = n.trustedDescription().Disk
+	n.session, n.description, n.boot = s, d, s.boot
 	n.renew(time.Now(), t.leaseTermsLocked()) // time for the first heartbeat
 	s.rivals = n.holder.connect(s.boot, time.Now(), n.leaseEnds)
 	n.acquire(s)
@@ -136,7 +141,7 @@ func (t *leaderTerm) sessions() map[string]Session {
 	t.detectStallLocked(time.Now())
 	out := make(map[string]Session, len(t.nodes))
 	for node, n := range t.nodes {
-		out[node] = Session{n.session != nil, n.heard, n.leaseEnds, n.description}
+		out[node] = Session{n.session != nil, n.heard, n.leaseEnds, n.trustedDescription()}
 	}
 	return out
 }
