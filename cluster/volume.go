@@ -66,6 +66,9 @@ func (m *Manager) AdoptVolume(ctx context.Context, name, node string) error {
 // users run there from now on. made says that this created the volume. A binding to
 // another live node that has the volume stays; with made, that is runtime.ErrConflict.
 func (m *Manager) BindVolume(ctx context.Context, name, node string, made bool) error {
+	if err := m.awaitContent(ctx, name, node); err != nil {
+		return fmt.Errorf("bind volume %s: %w", name, err)
+	}
 	if err := m.write.Lock(ctx); err != nil {
 		return fmt.Errorf("bind volume %s: %w", name, err)
 	}
@@ -101,6 +104,20 @@ func (m *Manager) BindVolume(ctx context.Context, name, node string, made bool) 
 	}
 	m.log.Info("volume has its content from a backup or an archive, and belongs to this node now", "volume", name, "node", node, "before", next.Node)
 	return nil
+}
+
+// awaitContent waits until an unbound copy that was just filled no longer counts as
+// blank. Until then the scheduler could choose an empty copy instead.
+func (m *Manager) awaitContent(ctx context.Context, name, node string) error {
+	for {
+		changed, snap := m.store.Changed(), m.store.Snapshot()
+		if c := snap.VolumeCopy(name, node); c == nil || !c.Blank || snap.Volume(name) != nil {
+			return nil
+		}
+		if !wait(ctx, changed, time.Time{}) {
+			return ctx.Err()
+		}
+	}
 }
 
 // ClaimVolume binds a volume that a node is about to create for a standalone

@@ -251,6 +251,7 @@ func (m *Manager) build(ctx context.Context, v Volume, fill func(dir string) err
 	}
 	err = m.fillNew(ctx, v, driver, tmp, fill)
 	e := newEntry(v, filepath.Join(m.root, v.Name))
+	e.used = fill != nil // even if the archive was empty
 	if err == nil {
 		err = m.adopt(e, tmp)
 	}

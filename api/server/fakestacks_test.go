@@ -14,7 +14,9 @@ import (
 
 // fakeStacks keeps stacks and a log of what was asked.
 type fakeStacks struct {
-	bound    map[string]string // guarded by mu; nodes of volumes
+	bound    map[string]string  // guarded by mu; nodes of volumes
+	copies   []stack.VolumeCopy // set before the first request
+	unstored error              // of BindVolume and AwaitVolume; set before the first request
 	mu       sync.Mutex
 	all      map[string]stack.Status // guarded by mu
 	defined  map[string]uint64       // guarded by mu: index of the last apply, by name
@@ -162,7 +164,7 @@ func (f *fakeStacks) BindVolume(_ context.Context, name, node string, made bool)
 		f.bound[name] = node
 	}
 	f.touchLocked("bind volume " + name + " " + node)
-	return nil
+	return f.unstored
 }
 
 func (f *fakeStacks) ClaimVolume(_ context.Context, name, node string) error {
@@ -181,9 +183,9 @@ func (f *fakeStacks) AdoptVolume(ctx context.Context, name, node string) error {
 
 func (f *fakeStacks) VolumeLost(string) bool { return false }
 
-func (f *fakeStacks) VolumeCopies(string) []stack.VolumeCopy { return nil }
+func (f *fakeStacks) VolumeCopies(string) []stack.VolumeCopy { return f.copies }
 
-func (f *fakeStacks) AwaitVolume(context.Context, string, string) error { return nil }
+func (f *fakeStacks) AwaitVolume(context.Context, string, string) error { return f.unstored }
 
 // fakeNode implements Node. It is a worker if manager is nil.
 type fakeNode struct {

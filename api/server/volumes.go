@@ -90,8 +90,10 @@ func (s *server) createVolume(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if !v.Anonymous && !s.alone(r) {
-		s.await(r.Context(), v.Name, s.Cluster.Self())
+	if !v.Anonymous {
+		if err := s.announce(r, v.Name); err != nil {
+			return err
+		}
 	}
 	writeJSON(w, http.StatusCreated, toVolume(v))
 	return nil
@@ -125,7 +127,7 @@ func (s *server) createVolumeAway(w http.ResponseWriter, r *http.Request) (done 
 	}
 	return true, s.pass(w, r, p.ID, passing{body: body, inspect: func(answer []byte) {
 		var made volume.Volume
-		if json.Unmarshal(answer, &made) == nil && req.Name != "" {
+		if json.Unmarshal(answer, &made) == nil && req.Name != "" && made.Name != "" { // an older release has not waited
 			s.await(r.Context(), made.Name, p.ID)
 		}
 	}})

@@ -202,3 +202,21 @@ func TestNobodyIsPausedForANodeThatIsGone(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnconfirmedVolumeIsKeptAndIsAnError(t *testing.T) {
+	if os.Getuid() != 0 {
+		t.Skip("SKIPPED: needs root for owners and mounts")
+	}
+	f := newFleet(t, 2)
+	f.stacks.unstored = runtime.ErrNotFound
+	one := f.nodes[0]
+	one.keep(t, "db", "good")
+	archive := one.wants(t, "GET", "/dhow/v1/volumes/db/export", "", "", 200, "")
+	one.wants(t, "POST", "/dhow/v1/volumes/new/import", "", archive, 503, "dhow volume adopt new")
+	if got := one.kept("new"); got != "good" {
+		t.Errorf("imported: %q", got)
+	}
+	one.wants(t, "POST", "/volumes/create?sure=1", "", `{"Name":"a"}`, 503, "complete on node host1")
+	one.wants(t, "POST", "/volumes/create?sure=1", "host2", `{"Name":"b"}`, 503, "complete on node host2")
+	one.wants(t, "POST", "/volumes/create", "", `{"Name":"docker"}`, 201, "docker")
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/dhow-project/dhow/api"
 	"github.com/dhow-project/dhow/cluster"
@@ -122,8 +123,34 @@ func (s *server) placeOf(ctx context.Context, name string) (at api.VolumeBinding
 	return at, err
 }
 
-// bind tells the leader that a volume's content is now on a node. The warnings are
-// for the user: the volume is complete even if the leader was not reached.
+// confirmTimeout bounds the wait for the managers to store a new volume. It covers an
+// election and the node's next session.
+const confirmTimeout = 30 * time.Second
+
+// confirm repeats a request to the leader until it has a definite result.
+func confirm(ctx context.Context, ask func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	for {
+		if err := ask(ctx); err == nil || definite(err) || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+// cannotAsk reports whether the leader takes no such requests from this node.
+func cannotAsk(err error) bool {
+	return errors.Is(err, runtime.ErrForbidden) || errors.Is(err, errNotYet)
+}
+
+// unconfirmed is the error of a complete volume that the next `up` could overlook.
+func unconfirmed(name, where string, err error) error {
+	return say(cluster.ErrUnreachable, "volume %s is complete on %s, but the managers have not confirmed it: %v; "+
+		"when `dhow node ls` shows that node as ready, run `dhow volume adopt %[1]s` there", name, where, err)
+}
+
+// bind tells the leader that a volume's content is now on a node. The volume is kept if
+// the leader is not reached.
 func (s *server) bind(ctx context.Context, name string, at site) (warnings []string, err error) {
 	if s.Cluster == nil {
 		return nil, nil
@@ -133,14 +160,18 @@ func (s *server) bind(ctx context.Context, name string, at site) (warnings []str
 	if !at.found {
 		q.Set("made", "1")
 	}
-	err = s.askLeader(context.WithoutCancel(ctx), http.MethodPut, name, q, nil, func(ctx context.Context, m Manager) error {
-		return m.BindVolume(ctx, name, node, !at.found)
+	err = confirm(context.WithoutCancel(ctx), func(ctx context.Context) error {
+		return s.askLeader(ctx, http.MethodPut, name, q, nil, func(ctx context.Context, m Manager) error {
+			return m.BindVolume(ctx, name, node, !at.found)
+		})
 	})
 	switch {
 	case err == nil:
 		return nil, nil
 	case errors.Is(err, runtime.ErrConflict) && !at.found:
 		return nil, errors.Join(fmt.Errorf("%w; nothing was kept on %s", err, s.hostOf(at)), s.unmake(ctx, name, at))
+	case !cannotAsk(err):
+		return nil, unconfirmed(name, s.hostOf(at), err)
 	}
 	s.log.Warn("the managers do not know of a volume yet", "volume", name, "node", node, "error", err)
 	return []string{fmt.Sprintf("the managers may not know yet that volume %s is on %s: %v", name, s.hostOf(at), err)}, nil
@@ -180,16 +211,37 @@ func (s *server) unmake(ctx context.Context, name string, at site) error {
 	return s.Volumes.Remove(ctx, name, true)
 }
 
-// await waits until the managers know that a node has a volume. A timeout is not an
-// error: the volume exists, and the next leader hears of it before it creates another.
+// announce waits until the managers know of a volume that a request has created here.
+// Docker's clients need no leader, because their containers run on this node.
+func (s *server) announce(r *http.Request, name string) error {
+	if s.Cluster == nil || len(s.Cluster.Peers()) == 0 {
+		return nil
+	}
+	self := s.Cluster.Self()
+	if !flag(r, "sure") {
+		s.await(r.Context(), name, self)
+		return nil
+	}
+	err := confirm(r.Context(), func(ctx context.Context) error { return s.askStored(ctx, name, self) })
+	if err != nil && !cannotAsk(err) {
+		return unconfirmed(name, s.hostOf(site{}), err)
+	}
+	return nil
+}
+
+// await is like askStored, but it waits for no election and only logs a failure.
 func (s *server) await(ctx context.Context, name, node string) {
-	if _, known := s.Cluster.Leader(); !known || len(s.Cluster.Peers()) == 0 {
+	if _, known := s.Cluster.Leader(); !known {
 		return
 	}
-	err := s.askLeader(ctx, http.MethodGet, name, url.Values{"has": {node}}, nil, func(ctx context.Context, m Manager) error {
-		return m.AwaitVolume(ctx, name, node)
-	})
-	if err != nil {
+	if err := s.askStored(ctx, name, node); err != nil {
 		s.log.Warn("the managers may not know of a volume yet", "volume", name, "node", node, "error", err)
 	}
+}
+
+// askStored returns when the managers have stored that a node has a volume.
+func (s *server) askStored(ctx context.Context, name, node string) error {
+	return s.askLeader(ctx, http.MethodGet, name, url.Values{"has": {node}}, nil, func(ctx context.Context, m Manager) error {
+		return m.AwaitVolume(ctx, name, node)
+	})
 }
