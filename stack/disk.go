@@ -13,8 +13,9 @@ type Disk struct {
 type DiskVolume struct {
 	// ID tells volumes of one name apart. A clone of the disk has the same IDs. It is
 	// empty if it is unknown.
-	ID    string `json:"id,omitempty"`
-	Blank bool   `json:"blank,omitempty"` // empty and unused
+	ID     string `json:"id,omitempty"`
+	Blank  bool   `json:"blank,omitempty"`  // empty and unused
+	Shared bool   `json:"shared,omitempty"` // any node's volume of this name will do; see Volume.OneNode
 }
 
 // VolumeCopy is what the managers know of a named volume on one node.

@@ -31,7 +31,8 @@ func (m *Manager) Disk() *stack.Disk {
 	for name, e := range m.vols {
 		if !e.v.Anonymous {
 			e.used = e.used || len(e.v.Options) > 0 || hasFiles(e.v.Mountpoint)
-			d.Volumes[name] = stack.DiskVolume{ID: e.v.ID(), Blank: !e.used}
+			shared := !stack.Volume{Labels: e.v.Labels, DriverOpts: e.v.Options}.OneNode()
+			d.Volumes[name] = stack.DiskVolume{ID: e.v.ID(), Blank: !e.used, Shared: shared}
 		}
 	}
 	return d

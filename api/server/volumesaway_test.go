@@ -220,3 +220,11 @@ func TestAnUnconfirmedVolumeIsKeptAndIsAnError(t *testing.T) {
 	one.wants(t, "POST", "/volumes/create?sure=1", "host2", `{"Name":"b"}`, 503, "complete on node host2")
 	one.wants(t, "POST", "/volumes/create", "", `{"Name":"docker"}`, 201, "docker")
 }
+
+func TestDownKeepsAnUnusedCopyWhileItsRivalIsDown(t *testing.T) {
+	f := newFleet(t, 2)
+	f.stacks.copies = []stack.VolumeCopy{{Name: "db", Node: "node1"}, {Name: "db", Node: "node2", Down: true}}
+	f.mark(f.down, "node2")
+	f.nodes[0].keep(t, "db", "good")
+	f.nodes[0].wants(t, "DELETE", "/volumes/db?used=1", "", "", 404, "used no copy")
+}

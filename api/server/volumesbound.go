@@ -38,8 +38,9 @@ func (s *server) getVolumeNode(w http.ResponseWriter, r *http.Request, m Manager
 
 func bindingOf(m Manager, name string) (at api.VolumeBinding) {
 	at.Node, at.Lost = m.VolumeNode(name), m.VolumeLost(name)
-	for _, c := range m.VolumeCopies(name) {
-		if c.Spare {
+	copies := m.VolumeCopies(name)
+	for _, c := range copies {
+		if c.Spare || at.Node == "" && len(copies) > 1 {
 			at.Spare = append(at.Spare, c.Node)
 		}
 	}

@@ -85,14 +85,7 @@ func List(snap *state.Snapshot, name string) []stack.VolumeCopy {
 	if name == "" {
 		copies = snap.AllVolumeCopies()
 	}
-	perNode := map[string]bool{}
-	for _, s := range snap.Stacks() {
-		for _, sv := range snap.Services(s.Name) {
-			for _, volume := range s.Spec.PerNodeVolumes(&sv.Spec) {
-				perNode[volume] = true
-			}
-		}
-	}
+	perNode := perNodeVolumes(snap)
 	out := make([]stack.VolumeCopy, 0, len(copies))
 	for _, c := range copies {
 		v, n := snap.Volume(c.Name), snap.Node(c.Node)
@@ -103,6 +96,19 @@ func List(snap *state.Snapshot, name string) []stack.VolumeCopy {
 		})
 	}
 	return out
+}
+
+// perNodeVolumes returns the names that some stack wants on each node.
+func perNodeVolumes(snap *state.Snapshot) map[string]bool {
+	perNode := map[string]bool{}
+	for _, s := range snap.Stacks() {
+		for _, sv := range snap.Services(s.Name) {
+			for _, volume := range s.Spec.PerNodeVolumes(&sv.Spec) {
+				perNode[volume] = true
+			}
+		}
+	}
+	return perNode
 }
 
 func isActive(v *state.Volume, c *state.VolumeCopy) bool { return v.Node == c.Node && !v.Lost }

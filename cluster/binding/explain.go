@@ -8,17 +8,22 @@ import (
 )
 
 // Obstacle says why no task may use a volume until a user acts, or returns "".
-// candidates are those of an unbound volume.
+// candidates are those of an unbound volume on which the task may run.
 func Obstacle(snap *state.Snapshot, name string, candidates []string) string {
 	if v := snap.Volume(name); v != nil && v.Lost {
 		return fmt.Sprintf("volume %s is missing from the disk of %s; %s", name, nodeRef(snap, v.Node), Remedy(snap, name, nil))
 	}
-	down := slices.IndexFunc(candidates, func(node string) bool { return !isUp(snap, node) && !isBlank(snap, name, node) })
-	if len(candidates) < 2 || down < 0 || snap.Format() < Format {
+	rivals := 0
+	for _, node := range candidates {
+		if c := snap.VolumeCopy(name, node); c != nil && !c.Blank && !c.Shared {
+			rivals++
+		}
+	}
+	if rivals < 2 || perNodeVolumes(snap)[name] {
 		return ""
 	}
-	return fmt.Sprintf("volume %s is on several nodes, and %s is down; start it, or choose with `dhow volume adopt %[1]s --node NODE`",
-		name, nodeRef(snap, candidates[down]))
+	return fmt.Sprintf("volume %s has data on %d nodes; compare them in `dhow volume ls`, and choose with `dhow volume adopt %[1]s --node NODE`",
+		name, rivals)
 }
 
 // Remedy says what to do about a volume that is out of reach, or returns "". It suggests

@@ -44,7 +44,7 @@ func recordCopies(snap *state.Snapshot, node string, disk *stack.Disk) (changes 
 	}
 	for _, name := range slices.Sorted(maps.Keys(disk.Volumes)) {
 		v, old := disk.Volumes[name], snap.VolumeCopy(name, node)
-		c := state.VolumeCopy{Name: name, Node: node, ID: v.ID, Disk: disk.ID, Blank: v.Blank}
+		c := state.VolumeCopy{Name: name, Node: node, ID: v.ID, Disk: disk.ID, Blank: v.Blank, Shared: v.Shared}
 		c.Spare = old != nil && old.Spare && old.ID == c.ID
 		if old == nil || *old != c {
 			changes = append(changes, state.Change{VolumeCopy: &c})

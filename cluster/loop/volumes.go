@@ -18,7 +18,7 @@ func (p *placer) placeWithVolumes(r *schedule.Request) schedule.Assignment {
 		volumes = slices.Concat(volumes, r.Mates[i].Volumes)
 	}
 	for _, v := range volumes {
-		if why := binding.Obstacle(p.view.snap, v.Name, v.Nodes); why != "" {
+		if why := binding.Obstacle(p.view.snap, v.Name, p.allowed(r, v.Nodes)); why != "" {
 			return schedule.Assignment{Why: fmt.Sprintf("%s.%d: %s: %s", r.Task.Service, r.Task.Slot, stack.NoNodeFits, why)}
 		}
 		if v.Node != "" {
@@ -39,6 +39,15 @@ func (p *placer) placeWithVolumes(r *schedule.Request) schedule.Assignment {
 		}
 	}
 	return a
+}
+
+// allowed returns those nodes that the task's constraints and host paths permit. A user
+// who has pinned a service has thereby chosen among the copies of its volume.
+func (p *placer) allowed(r *schedule.Request, nodes []string) []string {
+	return slices.DeleteFunc(slices.Clone(nodes), func(id string) bool {
+		n := p.view.byID[id]
+		return n == nil || r.Home != "" && r.Home != id || !p.view.filters.fits(r.Service, n)
+	})
 }
 
 // unreported returns a live node that has not told this leader its volumes, or nil. Such

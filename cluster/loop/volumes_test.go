@@ -49,3 +49,36 @@ func TestATaskOnTheWrongCopyStopsWithoutASuccessor(t *testing.T) {
 		t.Errorf("%+v", db)
 	}
 }
+
+func TestTheSchedulerDoesNotGuessAmongCopiesWithData(t *testing.T) {
+	for name, c := range map[string]struct {
+		each          state.VolumeCopy
+		constraints   []string
+		global, waits bool
+	}{
+		"with data":           {waits: true},
+		"empty":               {each: state.VolumeCopy{Blank: true}},
+		"on NFS":              {each: state.VolumeCopy{Shared: true}},
+		"pinned":              {constraints: []string{"node.id == n2"}},
+		"of a global service": {global: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 3)
+			for _, node := range []string{"n1", "n2"} {
+				c.each.Name, c.each.Node = "shop_new", node
+				w.put(state.Change{VolumeCopy: &c.each})
+			}
+			services := []stack.Service{{Name: "db", Replicas: 1, Container: mounts("new")}}
+			services[0].Deploy.Constraints = c.constraints
+			if c.global {
+				services = append(services, stack.Service{Name: "agent", Mode: stack.Global, Container: mounts("new")})
+			}
+			w.stack("shop", services...)
+			w.settle()
+			db := w.store.Snapshot().ServiceTasks("shop", "db")[0]
+			if c.waits != (db.Node == "") || c.waits != strings.Contains(db.Status.Message, "volume adopt") {
+				t.Errorf("db is on %q: %s", db.Node, db.Status.Message)
+			}
+		})
+	}
+}

@@ -5,12 +5,13 @@ import "strings"
 // VolumeCopy records that a node has a named volume on its disk. It stays while the
 // node is down and is deleted with the node. From format 3 on.
 type VolumeCopy struct {
-	Name  string `json:"name"`
-	Node  string `json:"node"`
-	ID    string `json:"id,omitempty"`    // stack.DiskVolume.ID
-	Disk  string `json:"disk,omitempty"`  // stack.Disk.ID
-	Blank bool   `json:"blank,omitempty"` // empty and unused
-	Spare bool   `json:"spare,omitempty"` // it outlived the copy that services used
+	Name   string `json:"name"`
+	Node   string `json:"node"`
+	ID     string `json:"id,omitempty"`     // stack.DiskVolume.ID
+	Disk   string `json:"disk,omitempty"`   // stack.Disk.ID
+	Blank  bool   `json:"blank,omitempty"`  // empty and unused
+	Shared bool   `json:"shared,omitempty"` // stack.DiskVolume.Shared
+	Spare  bool   `json:"spare,omitempty"`  // it outlived the copy that services used
 }
 
 // Key returns the key that deletes the record.

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -180,6 +181,29 @@ func TestTwoVolumesOfOneName(t *testing.T) {
 				t.Fatalf("after %q: %s", answer, p.Output())
 			}
 		}
+	})
+	d.Step("an import into one of two empty volumes decides between them", func() {
+		archive := filepath.Join(t.TempDir(), "data.tar")
+		if err := d.b.Exec("tar", "-cf", archive, "-C", d.Dir, "compose.yaml").Err(); err != nil {
+			t.Fatal(err)
+		}
+		d.Run(d.a, "volume", "create", "--node", "self", "shop_data")
+		d.Run(d.a, "volume", "create", "--node", d.b.Name, "shop_data")
+		d.Run(d.b, "volume", "import", "--node", "self", "shop_data", "-i", archive)
+		d.Run(d.manager, "up", "-d", "--wait")
+		d.sees("compose.yaml")
+		d.Run(d.manager, "down")
+	})
+	d.Step("down -v removes the volumes of a global service on all nodes", func() {
+		d.Compose(strings.Replace(diskStack, "deploy: {", "deploy: {mode: global, ", 1))
+		defer d.Compose(diskStack)
+		d.Run(d.manager, "up", "-d", "--wait")
+		netlab.Eventually(t, 30*time.Second, "down -v has reached both nodes", func() error {
+			if r := d.Try(d.manager, "down", "-v"); r.Code != 0 || d.has(d.a, "") || d.has(d.b, "") {
+				return fmt.Errorf("exit code %d: %s", r.Code, r.Stderr)
+			}
+			return nil
+		})
 	})
 	d.Step("rm --force gives up the volume of a node that is down", func() {
 		d.create(d.b, "third")
