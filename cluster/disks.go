@@ -88,6 +88,7 @@ func (r *diskRecorder) newReports(snap *state.Snapshot) map[string]*stack.Disk {
 
 func (r *diskRecorder) propose(ctx context.Context, changes []state.Change) error {
 	before := r.write.store.Snapshot()
+	changes = append(binding.Rehome(before, changes), changes...) // first, because a moved binding leaves no trace
 	for command := range slices.Chunk(changes, maxDiskChanges) {
 		if _, err := r.write.Propose(ctx, command); err != nil {
 			return err

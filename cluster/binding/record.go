@@ -105,3 +105,28 @@ func TakeOver(snap *state.Snapshot) (changes []state.Change) {
 	}
 	return changes
 }
+
+// Rehome returns the changes that make stacks follow a machine to its new node ID, given
+// the changes that move its bindings. Their relative host paths are on that machine too.
+func Rehome(snap *state.Snapshot, moves []state.Change) (changes []state.Change) {
+	successors := map[string]string{}
+	for _, c := range moves {
+		if c.Volume == nil {
+			continue
+		}
+		if old := snap.Volume(c.Volume.Name); old.Disk != "" && old.Disk == c.Volume.Disk && !isUp(snap, old.Node) {
+			successors[old.Node] = c.Volume.Node
+		}
+	}
+	if len(successors) == 0 {
+		return nil
+	}
+	for _, s := range snap.Stacks() {
+		if node := successors[s.Spec.Home]; node != "" {
+			moved := *s
+			moved.Spec.Home = node
+			changes = append(changes, state.Change{Stack: &moved})
+		}
+	}
+	return changes
+}

@@ -35,8 +35,11 @@ func (p *placer) placeWithVolumes(r *schedule.Request) schedule.Assignment {
 	for _, v := range volumes {
 		if remedy := binding.Remedy(p.view.snap, v.Name, v.Nodes); remedy != "" {
 			a.Why += "; " + remedy
-			break
+			return a
 		}
+	}
+	if n := p.view.byID[r.Home]; r.Home != "" && (n == nil || n.Down) {
+		a.Why += "; if that node will not return, run `dhow up` on a node that has the files"
 	}
 	return a
 }

@@ -241,4 +241,11 @@ func TestADiskFromBeforeItsVolume(t *testing.T) {
 	d.a.RestoreDisk(after)
 	d.a.PowerOn()
 	d.sees("real")
+	d.Step("a service with a relative host path follows its machine to a new node", func() {
+		d.Compose(strings.NewReplacer(`"data:/data"`, `"data:/data", ".:/project:ro"`, "node.role == worker", "").Replace(diskStack))
+		d.Run(d.a, "up", "-d", "--wait")
+		d.Run(d.a, "swarm", "leave")
+		d.a.Join(d.manager, "worker")
+		d.sees("real")
+	})
 }
