@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -51,30 +50,12 @@ func hasFiles(path string) bool {
 // diskID identifies a directory on this machine. Nothing that is stored could do that,
 // because a clone would have it too. A copy of the files has another inode and birth
 // time, and a copy of the block device runs on other hardware.
-func diskID(dir string) (string, error) {
+func diskID(dir, hardware string) (string, error) {
 	var st unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, dir, 0, unix.STATX_INO|unix.STATX_BTIME, &st); err != nil {
 		return "", &os.PathError{Op: "statx", Path: dir, Err: err}
 	}
-	return fingerprint(st.Ino, st.Btime.Sec, st.Btime.Nsec, hardwareIDs("/sys")), nil
-}
-
-// hardwareIDs returns the firmware's serial numbers and the permanent addresses of the
-// network cards, as far as the machine has them.
-func hardwareIDs(sysfs string) []string {
-	read := func(path ...string) string {
-		data, _ := os.ReadFile(filepath.Join(path...)) // each is optional
-		return string(data)
-	}
-	ids := []string{read(sysfs, "class/dmi/id/product_uuid"), read(sysfs, "firmware/devicetree/base/serial-number")}
-	devices, _ := filepath.Glob(filepath.Join(sysfs, "class/net/*/device")) // the pattern is valid
-	for _, device := range devices {
-		if card := filepath.Dir(device); read(card, "addr_assign_type") == "0\n" { // NET_ADDR_PERM
-			ids = append(ids, read(card, "address"))
-		}
-	}
-	slices.Sort(ids)
-	return ids
+	return fingerprint(st.Ino, st.Btime.Sec, st.Btime.Nsec, hardware), nil
 }
 
 func fingerprint(parts ...any) string {

@@ -31,6 +31,10 @@ func TestACopyHasTheSameVolumesOnAnotherDisk(t *testing.T) {
 	if again.ID != first.ID || clone.ID == first.ID || clone.Volumes["db"] != first.Volumes["db"] || !first.Volumes["db"].Blank {
 		t.Errorf("at first %+v, after a restart %+v, the copy %+v", first, again, clone)
 	}
+	cfg.Hardware = "other"
+	if volumestest.Open(t, cfg).Disk().ID == first.ID {
+		t.Error("the disk has the same ID on other hardware")
+	}
 	if err := mountDB(t, m); err != nil || m.Disk().Volumes["db"].Blank || len(m.FirstUse()) != 1 {
 		t.Errorf("after a mount: %+v, %v", m.Disk(), err)
 	}

@@ -118,7 +118,7 @@ func (m *Manager) load() error {
 		}
 		m.loadVolume(name)
 	}
-	if m.disk, err = diskID(m.root); err != nil {
+	if m.disk, err = diskID(m.root, m.cfg.Hardware); err != nil {
 		return err
 	}
 	m.ledger = openLedger(filepath.Join(m.cfg.DataDir, ledgerName), m.vols, m.cfg.Log)

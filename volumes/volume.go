@@ -85,6 +85,9 @@ type Config struct {
 	Images  Images                    // nil: image mounts are refused
 	Publish func(runtime.Event)       // nil: nobody listens
 
+	// Hardware tells this computer from one that has a copy of its block device.
+	Hardware string
+
 	// UserName is the name of a container, for errors; nil: its ID has to do.
 	UserName func(id string) string
 }

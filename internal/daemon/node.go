@@ -35,19 +35,20 @@ import (
 
 // node is the opened parts of one daemon, in the order in which they need each other.
 type node struct {
-	cfg     Config
-	bus     *events.Bus
-	images  *image.Store
-	volumes *volumes.Manager
-	links   *link.Links
-	rules   *lb.Rules
-	cluster *member.Node
-	ports   *lb.Ports
-	network *overlaynet.Manager
-	engine  *engine.Engine
-	backups *backup.Service
-	builder *build.Builder
-	closers []func() error // in the order of opening
+	cfg      Config
+	bus      *events.Bus
+	images   *image.Store
+	volumes  *volumes.Manager
+	hardware member.Hardware // set by openVolumes
+	links    *link.Links
+	rules    *lb.Rules
+	cluster  *member.Node
+	ports    *lb.Ports
+	network  *overlaynet.Manager
+	engine   *engine.Engine
+	backups  *backup.Service
+	builder  *build.Builder
+	closers  []func() error // in the order of opening
 
 	departure    *departure
 	agentCluster atomic.Pointer[string] // ID of the cluster whose agent runs; nil before the first
@@ -104,12 +105,17 @@ func (n *node) imageUsers() (map[string][]string, error) {
 	return users, err
 }
 
-func (n *node) openVolumes(context.Context) (err error) {
+func (n *node) openVolumes(context.Context) error {
+	interfaces, err := net.Interfaces()
+	if err != nil {
+		return err
+	}
+	n.hardware = hardware(os.DirFS("/sys"), interfaces)
 	n.volumes, err = volumes.Open(volumes.Config{
 		DataDir: n.cfg.DataDir, RunDir: n.cfg.RunDir, Log: n.cfg.Log.With("part", "volumes"),
 		Drivers: map[string]volumes.Driver{volumes.DefaultDriver: local.New()},
 		Makers:  map[stack.MountType]volumes.Maker{stack.MountBind: bind.New(), stack.MountTmpfs: tmpfs.New()},
-		Images:  n.images, Publish: n.bus.Publish, UserName: n.containerName,
+		Images:  n.images, Publish: n.bus.Publish, UserName: n.containerName, Hardware: fmt.Sprint(n.hardware.UUID, n.hardware.MACs),
 	})
 	return err
 }
@@ -139,15 +145,11 @@ func (n *node) openCluster(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	interfaces, err := net.Interfaces()
-	if err != nil {
-		return err
-	}
 	self.Version, self.EngineLabels, self.Generic = n.cfg.Version, n.cfg.Labels, n.cfg.Generic
 	log := n.cfg.Log.With("part", "cluster")
 	n.cluster, err = member.Open(ctx, member.Config{
 		DataDir: n.cfg.DataDir, Facts: self, Log: log, GossipPort: n.cfg.GossipPort, Discovery: true,
-		Hardware: hardware(os.DirFS("/sys"), interfaces), Boot: bootID(n.cfg.RunDir),
+		Hardware: n.hardware, Boot: bootID(n.cfg.RunDir),
 		Manager: cluster.Config{
 			Log: log, Subnets: subnets{pools: pools, avoid: n.links.Avoid}, Images: n.images, Resolver: n.images, Volumes: volumeNames{n.volumes}, Host: newHostCheck(),
 			DrainGrace: cluster.DefaultDrainGrace, DiskProblems: n.fullDisks,
