@@ -3,6 +3,7 @@ package binding
 import (
 	"bytes"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -154,5 +155,26 @@ func TestASnapshotDoesNotSetBindingsBack(t *testing.T) {
 	archive.put(Restore(archive.Snapshot(), current.Snapshot(), map[string]string{"a": "a"})...)
 	if v := archive.bound(); v.Node != "b" || archive.Snapshot().VolumeCopy("db", "b") == nil {
 		t.Errorf("bound to %+v", v)
+	}
+}
+
+// One report in a cluster of 10,000 nodes with three volumes each, one node being down.
+func BenchmarkReport(b *testing.B) {
+	var changes []state.Change
+	for i := range 10_000 {
+		node := strconv.Itoa(i)
+		changes = append(changes, state.Change{Node: &stack.Node{ID: node, Down: i == 0}},
+			state.Change{Volume: &state.Volume{Name: "db" + node, Node: node, ID: "db" + node, Disk: node}})
+		for _, name := range []string{"logs", "cache", "db" + node} {
+			changes = append(changes, state.Change{VolumeCopy: &state.VolumeCopy{Name: name, Node: node, ID: name, Disk: node}})
+		}
+	}
+	s := state.New()
+	if err := s.Apply(1, state.Command{Changes: changes}); err != nil {
+		b.Fatal(err)
+	}
+	for b.Loop() {
+		Record(s.Snapshot(), map[string]*stack.Disk{"1": {ID: "1"}})
+		TakeOver(s.Snapshot())
 	}
 }

@@ -197,3 +197,32 @@ volumes:
 	})
 	s.Clean()
 }
+
+func TestUpAfterEveryWayToRemoveAVolume(t *testing.T) {
+	t.Parallel()
+	s := Scenario(t, "a volume that was removed on purpose is not taken for lost", "busybox:latest")
+	s.Compose(`
+name: shop
+services:
+  db: {image: busybox, command: [sleep, "1000"], stop_signal: SIGKILL, network_mode: none, volumes: ["data:/data"]}
+volumes: {data: {}}
+`)
+	s.Run("up", "-d", "--wait")
+	for _, commands := range []string{
+		"down -v",
+		"down; down -v",
+		"down; volume rm shop_data",
+		"down; volume rm shop_data; volume create shop_data",
+		"down; system prune --volumes --force; volume prune --all --force",
+		"system reset --volumes --force",
+	} {
+		s.Step(commands, func() {
+			s.sh("db", "touch /data/old")
+			for command := range strings.SplitSeq(commands, ";") {
+				s.Run(strings.Fields(command)...)
+			}
+			s.Run("up", "-d", "--wait")
+			s.sh("db", "test ! -e /data/old")
+		})
+	}
+}
