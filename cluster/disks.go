@@ -36,12 +36,20 @@ const maxDiskChanges = 2000
 
 // recordLocked stores the new reports, and moves the bindings of rejoined machines.
 func (r *diskRecorder) recordLocked(ctx context.Context) error {
-	if r.disks == nil || r.write.store.Snapshot().Format() < binding.Format || !r.due() {
+	if r.disks == nil || r.write.store.Snapshot().Format() < binding.Format {
+		return nil
+	}
+	nodesChanged := r.followNodes()
+	if !nodesChanged && !r.reportChanged() {
 		return nil
 	}
 	r.changed = r.disks.Changed()
 	snap := r.write.store.Snapshot()
-	err := r.propose(ctx, binding.Record(snap, r.newReports(snap)))
+	reports := r.newReports(snap)
+	if !nodesChanged && len(reports) == 0 { // only images have changed
+		return nil
+	}
+	err := r.propose(ctx, binding.Record(snap, reports))
 	if err == nil {
 		err = r.propose(ctx, binding.TakeOver(r.write.store.Snapshot()))
 	}
@@ -52,8 +60,8 @@ func (r *diskRecorder) recordLocked(ctx context.Context) error {
 	return nil
 }
 
-// due reports whether a report has changed, or a node has come or gone.
-func (r *diskRecorder) due() bool {
+// followNodes reports whether a node may have come or gone.
+func (r *diskRecorder) followNodes() bool {
 	touched, index, known := r.write.store.Since(r.index)
 	r.index = index
 	if !known || r.changed == nil { // a snapshot may have replaced the state
@@ -67,11 +75,15 @@ func (r *diskRecorder) due() bool {
 			due = true
 		}
 	}
+	return due
+}
+
+func (r *diskRecorder) reportChanged() bool {
 	select {
 	case <-r.changed:
 		return true
 	default:
-		return due
+		return false
 	}
 }
 

@@ -26,7 +26,7 @@ func Record(snap *state.Snapshot, reports map[string]*stack.Disk) []state.Change
 		next := v
 		if disk := reports[v.Node]; disk != nil {
 			next = verify(*v, disk)
-		} else if snap.Node(v.Node) == nil {
+		} else if len(brought[v.Name]) > 0 && snap.Node(v.Node) == nil {
 			next = inherit(v, brought[v.Name])
 		}
 		if next.Node != v.Node || next.ID != v.ID || next.Disk != v.Disk || next.Lost != v.Lost {
@@ -84,17 +84,19 @@ func inherit(v *state.Volume, brought []*state.VolumeCopy) *state.Volume {
 // machine has the same volumes on the same disk as a node that is down or removed. Its
 // bindings move to the new node, and the old node's copies are dropped.
 func TakeOver(snap *state.Snapshot) (changes []state.Change) {
-	live := map[[2]string]*state.VolumeCopy{} // by disk and volume ID
+	nodes := snap.Nodes()
+	up := make(map[string]bool, len(nodes))
 	var offline []*state.VolumeCopy
-	for _, c := range snap.AllVolumeCopies() {
-		if !isUp(snap, c.Node) {
-			offline = append(offline, c)
-		} else if c.ID != "" {
-			live[[2]string{c.Disk, c.ID}] = c
+	for _, n := range nodes {
+		up[n.ID] = !n.Down
+		if n.Down {
+			offline = append(offline, snap.NodeVolumeCopies(n.ID)...)
 		}
 	}
-	for _, v := range snap.Volumes() {
-		if c := live[[2]string{v.Disk, v.ID}]; c != nil && c.Name == v.Name && (v.Lost || !isUp(snap, v.Node)) {
+	orphans := slices.DeleteFunc(snap.Volumes(), func(v *state.Volume) bool { return up[v.Node] && !v.Lost })
+	live := liveCopies(snap, up, orphans, offline)
+	for _, v := range orphans {
+		if c := live[[2]string{v.Disk, v.ID}]; c != nil && c.Name == v.Name {
 			changes = append(changes, state.Change{Volume: toCopy(*v, c)})
 		}
 	}
@@ -104,6 +106,28 @@ func TakeOver(snap *state.Snapshot) (changes []state.Change) {
 		}
 	}
 	return changes
+}
+
+// liveCopies returns, by disk and volume ID, the copies that live nodes have on the disks
+// of these bindings and copies.
+func liveCopies(snap *state.Snapshot, up map[string]bool, orphans []*state.Volume, offline []*state.VolumeCopy) map[[2]string]*state.VolumeCopy {
+	disks := map[string]bool{}
+	for _, v := range orphans {
+		disks[v.Disk] = true
+	}
+	for _, c := range offline {
+		disks[c.Disk] = true
+	}
+	if len(disks) == 0 {
+		return nil
+	}
+	live := map[[2]string]*state.VolumeCopy{}
+	for _, c := range snap.AllVolumeCopies() {
+		if disks[c.Disk] && c.ID != "" && up[c.Node] {
+			live[[2]string{c.Disk, c.ID}] = c
+		}
+	}
+	return live
 }
 
 // Rehome returns the changes that make stacks follow a machine to its new node ID, given

@@ -47,7 +47,7 @@ var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
 // after returns s with the disk of old if that is equal, so that pointers can be compared.
 func (s nodeInventory) after(old nodeInventory) nodeInventory {
-	if a, b := s.disk, old.disk; a != nil && b != nil && a.ID == b.ID && maps.Equal(a.Volumes, b.Volumes) && slices.Equal(a.Removed, b.Removed) {
+	if a, b := s.disk, old.disk; a != b && a != nil && b != nil && a.ID == b.ID && maps.Equal(a.Volumes, b.Volumes) && slices.Equal(a.Removed, b.Removed) {
 		s.disk = b
 	}
 	return s
