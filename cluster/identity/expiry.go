@@ -10,6 +10,9 @@ import (
 	"github.com/dhow-project/dhow/runtime"
 )
 
+// ErrExpired means that a peer's certificate has passed every check but that of its age.
+var ErrExpired = fmt.Errorf("%w: expired", runtime.ErrForbidden)
+
 // CurrentKeys tells the store which key each node uses, as a KeyDigest; "" means that
 // it is unknown. The function is called during handshakes and must not block.
 func CurrentKeys(of func(node string) string) Option { return func(s *Store) { s.currentKey = of } }
@@ -54,5 +57,5 @@ func issuedAt(c *x509.Certificate) time.Time { return c.NotBefore.Add(Backdate) 
 
 func expiredError(leaf *x509.Certificate, now time.Time) error {
 	return fmt.Errorf("%w: the certificate of node %s ended at %s, and this machine's clock says %s: check the clocks, and `dhow info` on that node",
-		runtime.ErrForbidden, leaf.Subject.CommonName, leaf.NotAfter.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+		ErrExpired, leaf.Subject.CommonName, leaf.NotAfter.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 }

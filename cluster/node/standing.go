@@ -55,6 +55,10 @@ func (ms *membership) handleStanding(w http.ResponseWriter, r *http.Request) {
 	if !readRequest(w, r, &req) {
 		return
 	}
+	if err := port.Expired(r); err != nil && req.Standing != "" {
+		writeError(w, http.StatusForbidden, errorResponse{Message: err.Error()})
+		return
+	}
 	p, _ := port.PeerOf(r)
 	relayed := req.Claim.Node == ms.node && p.Node != ms.node && ms.isManager(p)
 	if !relayed {

@@ -20,6 +20,7 @@ type Conn struct {
 	local        bool // the peer is this node
 	inbound      bool // the peer dialed; always false when local
 	proto        string
+	expired      error // why the peer's certificate is too old; nil if it is not
 	port         *Port
 	watchdog     *time.Timer // nil unless this is HTTP over TCP
 	released     atomic.Bool

@@ -37,6 +37,15 @@ func PeerOfContext(ctx context.Context) (identity.Peer, bool) {
 	return c.peer, true
 }
 
+// Expired returns an error if the sender's certificate is too old. Such a request
+// reaches only MembershipPath, and must change nothing.
+func Expired(r *http.Request) error {
+	if c, ok := r.Context().Value(connKey{}).(*Conn); ok {
+		return c.expired
+	}
+	return nil
+}
+
 // HandleHTTP sets the handler for node-to-node HTTP. With nil, requests get a 503.
 func (p *Port) HandleHTTP(h http.Handler) {
 	if h == nil {

@@ -17,7 +17,6 @@ import (
 // listener is the open TCP port.
 type listener struct {
 	net.Listener
-	tls  *tls.Config
 	done chan struct{}  // closed with the listener
 	wg   sync.WaitGroup // the accept loop
 }
@@ -44,7 +43,7 @@ func (p *Port) Listen(addr string) error {
 	if err != nil {
 		return err
 	}
-	p.listener = &listener{Listener: l, tls: p.serverTLS(), done: make(chan struct{})}
+	p.listener = &listener{Listener: l, done: make(chan struct{})}
 	p.listener.wg.Add(1)
 	p.wg.Add(1)
 	go func(l *listener) {
@@ -80,9 +79,9 @@ func (p *Port) Addr() net.Addr {
 	return p.listener.Addr()
 }
 
-// serverTLS accepts clients without a certificate for HTTP only. serveHTTP restricts
-// the paths that they can reach.
-func (p *Port) serverTLS() *tls.Config {
+// serverTLS configures the handshake of c. It accepts a client with no certificate, or an
+// expired one, for HTTP only. serveHTTP restricts the paths that they can reach.
+func (p *Port) serverTLS(c *Conn) *tls.Config {
 	cfg := p.cfg.Identity.ServerTLS(ProtoRaft, ProtoGRPC, ProtoHTTP)
 	verify := cfg.VerifyConnection
 	cfg.ClientAuth = tls.RequestClientCert
@@ -90,7 +89,12 @@ func (p *Port) serverTLS() *tls.Config {
 		if len(cs.PeerCertificates) == 0 && cs.NegotiatedProtocol == ProtoHTTP {
 			return nil
 		}
-		return verify(cs)
+		err := verify(cs)
+		if errors.Is(err, identity.ErrExpired) && cs.NegotiatedProtocol == ProtoHTTP {
+			c.expired = err
+			return nil
+		}
+		return err
 	}
 	return cfg
 }
@@ -121,7 +125,7 @@ func (p *Port) accept(l *listener) {
 		p.wg.Add(1)
 		go func() {
 			defer p.wg.Done()
-			p.receive(l, raw)
+			p.receive(raw)
 		}()
 	}
 }
@@ -140,8 +144,8 @@ func (l *listener) backoff(delay *time.Duration) bool {
 }
 
 // receive performs the handshake and routes the connection by protocol.
-func (p *Port) receive(l *listener, raw net.Conn) {
-	c, err := p.handshake(l, raw)
+func (p *Port) receive(raw net.Conn) {
+	c, err := p.handshake(raw)
 	p.handshakes.release(raw)
 	<-p.slots
 	if err != nil {
@@ -156,16 +160,17 @@ func (p *Port) receive(l *listener, raw net.Conn) {
 	}
 }
 
-func (p *Port) handshake(l *listener, raw net.Conn) (*Conn, error) {
+func (p *Port) handshake(raw net.Conn) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, p.cfg.HandshakeTimeout)
 	defer cancel()
-	t := tls.Server(raw, l.tls)
+	c := &Conn{raw: raw, inbound: true, port: p}
+	t := tls.Server(raw, p.serverTLS(c))
 	if err := t.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}
 	cs := t.ConnectionState()
 	peer, known := identity.PeerOf(cs)
-	c := &Conn{Conn: t, raw: raw, peer: peer, anonymous: !known, inbound: true, proto: cs.NegotiatedProtocol, port: p}
+	c.Conn, c.peer, c.anonymous, c.proto = t, peer, !known, cs.NegotiatedProtocol
 	return c, p.admit(c)
 }
 

@@ -29,7 +29,7 @@ const (
 	RootPath = "/cluster/v1/root" // GET
 	JoinPath = "/cluster/v1/join" // POST
 	// MembershipPath serves any node with a cluster certificate, even one that Authorize
-	// rejects, so that the node can learn that it was removed.
+	// rejects or that is Expired, so that the node can learn that it was removed.
 	MembershipPath = "/cluster/v1/standing" // POST
 )
 
@@ -138,6 +138,8 @@ func (p *Port) certified() (identity.Peer, bool) {
 
 func (p *Port) authorize(c *Conn, proto string) error {
 	switch {
+	case c.expired != nil:
+		return c.expired
 	case proto == ProtoRaft && c.peer.Role != stack.RoleManager:
 		return fmt.Errorf("%w: node %s is not a manager", runtime.ErrForbidden, c.peer.Node)
 	case c.local:

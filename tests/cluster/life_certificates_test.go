@@ -130,3 +130,41 @@ volumes: {data: {}}
 		c.printsSoon(m, "was removed", join("manager")...)
 	})
 }
+
+func TestRemovalAndDemotionOutliveCertificates(t *testing.T) {
+	t.Parallel()
+	c := New(t, "a machine with an expired certificate learns that it was demoted or removed meanwhile", 3, 0, "busybox")
+	a, b, late := c.Hosts[0], c.Hosts[1], c.Hosts[2]
+	c.Compose(`name: shop
+services:
+  agent: {image: busybox, command: sleep 100000, init: true, restart: always, deploy: {mode: global}}
+`)
+	c.Run(a, "up", "--wait")
+	misses := func(offset time.Duration, command ...string) {
+		late.Kill()
+		c.printsSoon(a, late.Name+" Down", "node", "ls", "--format", "{{.Hostname}} {{.Status}}")
+		c.Run(a, command...)
+		setClocks(offset, c.Hosts...)
+		c.certifiedAt(offset, a, b)
+		late.Start()
+	}
+	c.Step("a demoted manager comes back as a worker", func() {
+		misses(longOff, "node", "demote", late.Name)
+		c.certifiedAt(longOff, late)
+		if role := served(t, late).Subject.OrganizationalUnit[0]; role != "worker" {
+			t.Errorf("its certificate is for a %s", role)
+		}
+		c.printsSoon(late, "false", "system", "info", "--format", "{{.Swarm.ControlAvailable}}")
+		c.Runs(30*time.Second, "shop", "agent", 1, late)
+	})
+	c.Step("a removed node stops its containers", func() {
+		misses(2*longOff, "node", "rm", "--force", late.Name)
+		c.printsSoon(late, "was removed", "system", "info", "--format", "{{.Swarm.Error}}")
+		netlab.Eventually(t, 30*time.Second, "nothing runs there", func() error {
+			if len(processes(late, "shop", "agent")) > 0 {
+				return errNotYet
+			}
+			return nil
+		})
+	})
+}
