@@ -89,3 +89,24 @@ func TestAProofHoldsForOneRequestAndOneAuthority(t *testing.T) {
 		t.Error("an empty proof holds")
 	}
 }
+
+func TestARenewalNeedsTwoClocks(t *testing.T) {
+	const due = DefaultValidity * 3 / 4
+	s := mustStore(t, at(start))
+	enroll(t, s, mustCA(t, "c1"), n1, DefaultValidity, start)
+	for name, c := range map[string]struct {
+		signer, second time.Duration
+		want           bool
+	}{
+		"due by both":                   {due, due, true},
+		"from the future by both":       {-year, -year, true},
+		"the signer is ahead":           {year, 0, false},
+		"the second is ahead":           {0, year, false},
+		"due, and the signer is behind": {-year, due, false},
+		"due, and the second is behind": {due, -year, true},
+	} {
+		if got := s.RenewalAgreed(start.Add(c.signer), start.Add(c.second)); got != c.want {
+			t.Errorf("%s: %t", name, got)
+		}
+	}
+}

@@ -125,6 +125,16 @@ func (s *Store) UntilRenewal(now time.Time) time.Duration {
 	return max(s.RenewAt().Sub(now), 0)
 }
 
+// RenewalAgreed reports whether the signer's clock and a second one both call for a
+// renewal. A signer that alone dates the certificate in the future is behind, and would
+// replace it with one that expires sooner.
+func (s *Store) RenewalAgreed(signer, second time.Time) bool {
+	if leaf := s.cur.Load().leaf; leaf != nil && signer.Before(leaf.NotBefore) {
+		return second.Before(leaf.NotBefore)
+	}
+	return s.UntilRenewal(signer) == 0 && s.UntilRenewal(second) == 0
+}
+
 // Issuer is the digest of the root that signed the certificate; "" without certificate.
 func (s *Store) Issuer() string { return s.cur.Load().issuer }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -49,10 +50,17 @@ func (ms *membership) renewCertificates(ctx context.Context) error {
 // with a wrong clock would renew without end, and a leader with one would replace its
 // good certificate with a misdated one.
 func (ms *membership) renewalDelay(ctx context.Context) time.Duration {
-	switch now, ok := ms.otherClock(ctx); {
+	other, ok := ms.otherClock(ctx)
+	signer, second, leads := other, wallclock.Now(), ms.leader() == ms.node
+	if leads {
+		signer, second = second, signer
+	}
+	switch {
+	case ok && ms.n.id.RenewalAgreed(signer, second):
+		return 0
 	case ok:
-		return min(ms.n.id.UntilRenewal(now), maxRenewalDelay)
-	case ms.leader() != ms.node:
+		return min(cmp.Or(ms.n.id.UntilRenewal(other), maxRenewalDelay), maxRenewalDelay)
+	case !leads:
 		return minRenewInterval
 	case wallclock.Now().Before(ms.n.id.RenewAt()):
 		return maxRenewalDelay // if this clock is behind, the others would take the new certificate for expired

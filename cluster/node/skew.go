@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"time"
 
@@ -68,7 +69,9 @@ func (ms *membership) otherClock(ctx context.Context) (time.Time, bool) {
 		date, err := ms.dateOf(ctx, leader)
 		return date, err == nil && date.Year() >= earliestYear
 	}
-	for _, p := range ms.peers() {
+	peers := ms.peers()
+	for _, i := range rand.Perm(len(peers)) { // so that one wrong clock cannot block every attempt
+		p := peers[i]
 		if p.Down || ctx.Err() != nil {
 			continue
 		}
