@@ -3,9 +3,11 @@ package node
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/dispatch"
 	"github.com/dhow-project/dhow/internal/wallclock"
 )
 
@@ -70,13 +72,18 @@ func (ms *membership) renewalDelay(ctx context.Context) time.Duration {
 
 // reportKey describes this node again while the node list lacks its key. During an
 // upgrade, the leader cannot store keys until the last manager runs the new version.
+// Until then only managers try, because there may be thousands of workers.
 func (ms *membership) reportKey(ctx context.Context) error {
 	for sleep(ctx, factsPollInterval) {
-		if ms.n.currentKey(ms.node) != ms.n.id.KeyDigest() {
+		if ms.n.currentKey(ms.node) != ms.n.id.KeyDigest() && (ms.currentManager() != nil || listsKeys(ms.client.View())) {
 			ms.client.Refresh()
 		}
 	}
 	return ctx.Err()
+}
+
+func listsKeys(v dispatch.View) bool {
+	return slices.ContainsFunc(v.Nodes, func(n dispatch.Node) bool { return n.Key != "" })
 }
 
 // renew requests a new certificate from the leader and installs it.
