@@ -50,7 +50,7 @@ func checkReadmission(n *stack.Node, granted stack.Role) error {
 	case n.Role == stack.RoleManager && granted != stack.RoleManager:
 		return fmt.Errorf("node %s is a manager; use the token that `dhow swarm join-token manager` prints: %w", n.DisplayName(), runtime.ErrForbidden)
 	case !n.Down:
-		return fmt.Errorf("node %s is up; try again when `dhow node ls` shows it as down: %w", n.DisplayName(), runtime.ErrUnavailable)
+		return fmt.Errorf("node %s is up; try again when `dhow node ls` shows it as down. A clone of it cannot have its ID; %s: %w", n.DisplayName(), joinAsNew, runtime.ErrUnavailable)
 	}
 	return nil
 }
