@@ -27,9 +27,9 @@ const MaxManagers = 7
 func (m *Manager) Nodes(context.Context) ([]NodeStatus, error) {
 	var out []NodeStatus
 	snap := m.store.Snapshot()
-	members, issuers := m.raftMembers(), issuersOf(snap.Cluster())
+	members, issuers, skews := m.raftMembers(), issuersOf(snap.Cluster()), countSkews(snap.Nodes())
 	for _, n := range snap.Nodes() {
-		out = append(out, m.nodeStatus(snap, n, members, issuers))
+		out = append(out, skews.attribute(m.nodeStatus(snap, n, members, issuers)))
 	}
 	slices.SortFunc(out, func(a, b NodeStatus) int {
 		return cmp.Or(strings.Compare(a.Hostname, b.Hostname), strings.Compare(a.ID, b.ID))
@@ -44,7 +44,11 @@ func (m *Manager) Node(_ context.Context, ref string) (NodeStatus, error) {
 	if err != nil {
 		return NodeStatus{}, err
 	}
-	return m.nodeStatus(snap, n, m.raftMembers(), issuersOf(snap.Cluster())), nil
+	s := m.nodeStatus(snap, n, m.raftMembers(), issuersOf(snap.Cluster()))
+	if s.Leader || len(s.Problems) > 0 { // counting reads every node
+		s = countSkews(snap.Nodes()).attribute(s)
+	}
+	return s, nil
 }
 
 func (m *Manager) nodeStatus(snap *state.Snapshot, n *stack.Node, voters map[string]bool, issuers map[string]Certificate) NodeStatus {

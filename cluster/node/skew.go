@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/cluster/port"
 )
 
@@ -54,7 +55,7 @@ func skewProblem(skew time.Duration) string {
 	if skew < 0 {
 		direction = "behind"
 	}
-	return fmt.Sprintf("clock differs: this node's clock is %s %s the leader's; check both with `timedatectl`", amount, direction)
+	return cluster.SkewLabel + fmt.Sprintf("this node's clock is %s %s the leader's; check both with `timedatectl`", amount, direction)
 }
 
 // earliestYear tells a clock that was never set, as on a board without a battery.
