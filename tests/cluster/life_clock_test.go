@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -51,6 +52,8 @@ services:
 	c.Run(leader, "up", "--wait")
 	c.Step("logs -f follows a node whose clock jumps", func() {
 		logs := leader.Launch(c.Dir, false, "logs", "-f")
+		defer logs.Wait()
+		defer logs.Signal(syscall.SIGKILL)
 		logs.Says("version 1")
 		for _, offset := range []time.Duration{year, -time.Hour, 0} {
 			worker.SetClock(offset)
@@ -160,7 +163,9 @@ services:
 	c.Compose(fmt.Sprintf(file, 1))
 	c.Run(h, "up", "--wait")
 	c.Compose(fmt.Sprintf(file, 2))
-	h.Launch(c.Dir, false, "up", "--wait")
+	up := h.Launch(c.Dir, false, "up", "--wait")
+	defer up.Wait()
+	defer up.Signal(syscall.SIGKILL)
 	c.printsSoon(h, "version 2", "logs")
 	staysHalfDone := func() {
 		pause(t.Context(), 4*time.Second) // a wrong replacement would start in this time
