@@ -171,10 +171,10 @@ func (s *session) name(path string) string {
 // follow sends the stack's containers until ctx ends. It keeps trying while the
 // daemon or the stack is missing.
 func (s *session) follow(ctx context.Context, c *client.Client, to chan<- []develop.Container) {
-	away := false
+	away, listed := false, false
 	for {
 		err := c.WatchStack(ctx, s.p.Stack.Name, func(st api.StackStatus) error {
-			away = false
+			away, listed = false, true
 			select {
 			case to <- developedContainers(st):
 				return nil
@@ -191,6 +191,12 @@ func (s *session) follow(ctx context.Context, c *client.Client, to chan<- []deve
 				why = err.Error()
 			}
 			say(s.app.err, "%s: waiting for it\n", why)
+		}
+		if !away && !listed { // the session waits for a first list
+			select {
+			case to <- nil:
+			case <-ctx.Done():
+			}
 		}
 		away = true
 		select {

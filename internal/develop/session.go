@@ -40,7 +40,7 @@ type Session struct {
 	Rules      Rules
 	Tree       Tree
 	Daemon     Daemon
-	Containers <-chan []Container // all that there are, whenever that changes
+	Containers <-chan []Container // all that there are: at the start, and whenever that changes
 	Say        func(service, text string)
 	Name       func(path string) string // as people know it
 
@@ -96,12 +96,14 @@ func (s *Session) Run(ctx context.Context) error {
 			offer(ctx, changes, paths)
 		}
 	})
+	var saved <-chan []string // nil until the containers are known, or a change would find none
 	for {
 		select {
-		case paths := <-changes:
+		case paths := <-saved:
 			s.change(ctx, paths)
 		case list := <-s.Containers:
 			s.updateContainers(ctx, list)
+			saved = changes
 		case d := <-s.done:
 			s.delivered(ctx, d)
 		case r := <-s.built:
