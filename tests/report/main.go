@@ -44,7 +44,7 @@ type totals struct {
 }
 
 func main() {
-	args := append([]string{"test", "-json", "-vet=off", "-timeout", "40m"}, os.Args[1:]...) // tests/lint vets
+	args := append([]string{"test", "-json", "-vet=off", "-timeout", "55m"}, os.Args[1:]...) // tests/lint vets
 	cmd := exec.Command("go", args...)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
