@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"io/fs"
@@ -14,17 +15,19 @@ import (
 	"github.com/dhow-project/dhow/internal/durable"
 )
 
-// randomMAC is NET_ADDR_RANDOM in an interface's addr_assign_type.
-const randomMAC = "1"
+// permanentMAC is NET_ADDR_PERM in an interface's addr_assign_type. Any other address
+// comes from the kernel's random numbers or from a program, as with Wi-Fi privacy.
+const permanentMAC = "0"
 
 // hardware identifies this computer from sysfs and its interfaces.
 //
 // Virtual interfaces count only where there is no network card, as in a system
-// container: bridges and VPNs often derive their addresses from files on the disk.
+// container. Bridges, bonds and VPNs never count: they may exist before a card does,
+// and their addresses are random or derived from files on the disk.
 func hardware(sys fs.FS, interfaces []net.Interface) member.Hardware {
 	read := func(elem ...string) string {
 		data, _ := fs.ReadFile(sys, path.Join(elem...)) // many machines lack these files
-		return strings.TrimSpace(string(data))
+		return strings.Trim(string(data), " \n\x00")
 	}
 	var macs, virtual []string
 	hasCard := false
@@ -33,21 +36,25 @@ func hardware(sys fs.FS, interfaces []net.Interface) member.Hardware {
 		if len(i.HardwareAddr) != 6 || isContainerInterface(i.Name) {
 			continue
 		}
-		// The address differs if sysfs shows another network namespace.
-		if _, err := fs.Stat(sys, path.Join(dir, "device")); err != nil || read(dir, "address") != mac {
+		_, err := fs.Stat(sys, path.Join(dir, "device"))
+		switch {
+		case read(dir, "address") != mac: // sysfs shows another network namespace
 			virtual = append(virtual, mac)
-			continue
-		}
-		hasCard = true
-		if read(dir, "addr_assign_type") != randomMAC {
-			macs = append(macs, mac)
+		case err == nil:
+			hasCard = true
+			if read(dir, "addr_assign_type") == permanentMAC {
+				macs = append(macs, mac)
+			}
+		case read(dir, "iflink") != read(dir, "ifindex"): // it has a peer or a parent, like veth and macvlan
+			virtual = append(virtual, mac)
 		}
 	}
 	if !hasCard {
 		macs = virtual
 	}
 	slices.Sort(macs)
-	return member.Hardware{UUID: strings.ToLower(read("class/dmi/id/product_uuid")), MACs: slices.Compact(macs)}
+	uuid := cmp.Or(read("class/dmi/id/product_uuid"), read("firmware/devicetree/base/serial-number"))
+	return member.Hardware{UUID: strings.ToLower(uuid), MACs: slices.Compact(macs)}
 }
 
 // bootID identifies the running system whose containers share one lease file. It
