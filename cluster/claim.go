@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/dhow-project/dhow/cluster/dispatch"
@@ -16,10 +17,11 @@ const machineFormat = 3
 
 // Claim asks that a node move to the machine that now has its disk, or a copy of it.
 type Claim struct {
-	Node    string        `json:"node"`            // ID
-	Machine string        `json:"machine"`         // ID of the machine that asks
-	Disk    stack.Machine `json:"disk"`            // where the disk last ran as the node
-	Force   bool          `json:"force,omitempty"` // the user accepts an outdated disk
+	Node    string        `json:"node"`              // ID
+	Machine string        `json:"machine"`           // ID of the machine that asks
+	Disk    stack.Machine `json:"disk"`              // where the disk last ran as the node
+	Earlier []string      `json:"earlier,omitempty"` // IDs under which the disk has asked since
+	Force   bool          `json:"force,omitempty"`   // the user accepts an outdated disk
 }
 
 // Verdict answers a Claim. The zero value means that it is too early to decide.
@@ -38,14 +40,20 @@ func (c Claim) judge(owner stack.Machine, fenced bool) Verdict {
 		return Verdict{Granted: true}
 	case c.outdated(owner):
 		return Verdict{Refused: ReasonOutdated}
-	case !c.Force && replaced(owner, c.Disk):
+	case !c.Force && replaced(owner, c.Disk) && !c.wasOn(owner):
 		return Verdict{Refused: dispatch.ReasonReplaced}
 	}
 	return Verdict{Granted: fenced}
 }
 
 func (c Claim) outdated(owner stack.Machine) bool {
-	return !c.Force && c.Disk.ID == owner.ID && c.Disk.Generation < owner.Generation
+	return !c.Force && c.wasOn(owner) && c.Disk.Generation < owner.Generation
+}
+
+// wasOn reports whether the disk comes from m. The answer to an earlier claim may have
+// been lost in a power cut, after which a random MAC address gave the machine a new ID.
+func (c Claim) wasOn(m stack.Machine) bool {
+	return c.Disk.ID == m.ID || slices.Contains(c.Earlier, m.ID)
 }
 
 // replaced reports whether m is known not to be the owner. Older releases report no machine.

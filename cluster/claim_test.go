@@ -24,12 +24,14 @@ func TestJudgeAClaim(t *testing.T) {
 		{"the owner has restarted", on("a", 4), false, true, Verdict{Refused: ReasonOutdated}},
 		{"another copy was first", on("c", 3), false, true, Verdict{Refused: dispatch.ReasonReplaced}},
 		{"the answer was lost", on("b", 3), false, false, granted},
+		{"the answer was lost in an earlier boot", on("e", 3), false, true, granted},
+		{"a copy of a disk that was asking", on("e", 4), false, true, Verdict{Refused: ReasonOutdated}},
 		{"forced", on("a", 4), true, true, granted},
 		{"force does not shorten a lease", on("c", 4), true, false, wait},
 		{"an older format, node up", stack.Machine{}, false, false, wait},
 		{"an older format, node gone", stack.Machine{}, false, true, granted},
 	} {
-		claim := Claim{Machine: "b", Disk: on("a", 3), Force: c.force}
+		claim := Claim{Machine: "b", Disk: on("a", 3), Earlier: []string{"e"}, Force: c.force}
 		if got := claim.judge(c.owner, c.fenced); got != c.want {
 			t.Errorf("%s: %+v, want %+v", c.what, got, c.want)
 		}

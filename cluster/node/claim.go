@@ -101,6 +101,7 @@ func (ms *membership) standingContacts() []contact {
 // claimNode asks until it is known whether this disk was moved or copied.
 func (ms *membership) claimNode(ctx context.Context) {
 	ms.log.Warn(unconfirmedProblem)
+	ms.n.machine.beginClaim()
 	var leaderless, leading stopwatch
 	for {
 		req := ms.n.standingRequest()

@@ -43,6 +43,7 @@ type machineRecord struct {
 	Node     string        `json:"node"`
 	Machine  stack.Machine `json:"machine"`
 	Hardware Hardware      `json:"hardware"`
+	Claimed  []string      `json:"claimed,omitempty"` // machine IDs that a leader may have granted since, newest first
 	Refused  string        `json:"refused,omitempty"` // why this disk may not run as the node
 }
 
@@ -76,12 +77,12 @@ func startState(rec machineRecord, hw Hardware, node string, member bool) machin
 		rec = machineRecord{Node: node, Machine: stack.Machine{ID: hw.id()}, Hardware: hw}
 	case rec.Refused != "" && member:
 		return machineState{machineRecord: rec, standing: refused}
-	case moved:
+	case moved, member && len(rec.Claimed) > 0:
 		return machineState{machineRecord: rec, standing: unconfirmed}
 	case len(hw.MACs) > 0:
 		rec.Hardware = hw
 	}
-	rec.Refused = ""
+	rec.Refused, rec.Claimed = "", nil
 	return machineState{machineRecord: rec, standing: confirmed}
 }
 
@@ -168,11 +169,26 @@ func (m *machine) advance() {
 	})
 }
 
+// maxClaimed bounds machineRecord.Claimed.
+const maxClaimed = 32
+
+// beginClaim stores this computer's ID before a leader can make it the node's.
+func (m *machine) beginClaim() {
+	m.update(func(s *machineState) {
+		ids := distinct(append([]string{m.id(*s)}, s.Claimed...))
+		s.Claimed = ids[:min(len(ids), maxClaimed)]
+		m.save(s.machineRecord)
+	})
+}
+
 func (m *machine) confirm() {
 	m.update(func(s *machineState) {
-		s.Machine.ID = m.id(*s)
+		s.Machine.ID, s.Claimed = m.id(*s), nil
 		s.Hardware, s.Refused, s.standing, s.forced = m.hardware, "", confirmed, false
-		m.save(s.machineRecord)
+		s.Machine.Generation++
+		if !m.save(s.machineRecord) {
+			s.Machine.Generation-- // as in advance
+		}
 	})
 }
 

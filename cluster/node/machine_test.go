@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/dhow-project/dhow/cluster"
@@ -56,11 +57,24 @@ func TestOnlyVerdictsSurviveARestart(t *testing.T) {
 		{"no answer", func(*machine) {}, unconfirmed, 1},
 		{"refused", func(m *machine) { m.refuse("no") }, refused, 1},
 		{"an unfinished takeover", (*machine).force, refused, 1},
-		{"granted", (*machine).confirm, confirmed, 2},
+		{"granted", (*machine).confirm, confirmed, 3},
 	} {
 		step.do(bootOn(t, dir, "copy"))
 		if s := bootOn(t, dir, "copy").current(); s.standing != step.want || s.Machine.Generation != step.generation {
 			t.Errorf("%s: %+v", step.what, s)
+		}
+	}
+}
+
+func TestAnUnansweredClaimIsRemembered(t *testing.T) {
+	dir := t.TempDir()
+	bootOn(t, dir, "", "a")
+	asking := bootOn(t, dir, "", "b")
+	asking.beginClaim()
+	for _, mac := range []string{"c", "a"} {
+		n := &Node{machine: bootOn(t, dir, "", mac)}
+		if req := n.standingRequest(); !req.isClaim() || !slices.Contains(req.Claim.Earlier, asking.hardware.id()) {
+			t.Errorf("on %s: %+v", mac, req)
 		}
 	}
 }

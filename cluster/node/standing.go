@@ -43,7 +43,7 @@ func (r standingRequest) isClaim() bool {
 func (n *Node) standingRequest() standingRequest {
 	s := n.machine.current()
 	return standingRequest{
-		Claim: cluster.Claim{Node: s.Node, Machine: n.machine.id(s), Disk: s.Machine, Force: s.forced},
+		Claim: cluster.Claim{Node: s.Node, Machine: n.machine.id(s), Disk: s.Machine, Earlier: s.Claimed, Force: s.forced},
 		Boot:  n.cfg.Boot, Standing: s.standing,
 	}
 }
