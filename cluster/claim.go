@@ -73,15 +73,14 @@ func (m *Manager) Outdated(c Claim) bool {
 }
 
 // Claim decides a claim and stores the node's new machine. The caller has checked
-// that the previous machine does not answer. A leader that claims its own node must
-// have led for longer than a lease.
+// that the previous machine does not answer.
 func (m *Manager) Claim(ctx context.Context, c Claim) (v Verdict, err error) {
 	err = m.write.update(ctx, func(snap *state.Snapshot) ([]state.Change, error) {
 		old := snap.Node(c.Node)
 		if old == nil {
 			return nil, fmt.Errorf("node %s: %w", c.Node, runtime.ErrNotFound)
 		}
-		v = c.judge(old.Machine, c.Node == m.node || m.fenced(old))
+		v = c.judge(old.Machine, m.fenced(old))
 		if !v.Granted || old.Machine.ID == c.Machine || snap.Format() < machineFormat {
 			return nil, nil
 		}
@@ -97,9 +96,15 @@ func (m *Manager) Claim(ctx context.Context, c Claim) (v Verdict, err error) {
 }
 
 // fenced reports whether a node holds no lease. A node that has just reconnected
-// holds one before its record says so.
+// holds one before its record says so, and an excused node has none although it is up.
 func (m *Manager) fenced(n *stack.Node) bool {
-	return n.Fenced && time.Now().After(m.cfg.Liveness.Observe()(n.ID).LeaseEnds)
+	o := m.cfg.Liveness.Observe()(n.ID)
+	if n.Fenced {
+		return time.Now().After(o.LeaseEnds)
+	}
+	start := m.termStart.Load()
+	lease, _ := m.cfg.Liveness.Terms()
+	return start != nil && time.Now().After(failureDetector{termStart: *start, lease: lease}.fence(o))
 }
 
 // recordMachine stores in n the machine that a session reports. The first one owns

@@ -52,3 +52,15 @@ func TestTheWarningOfACloneEnds(t *testing.T) {
 		t.Errorf("after the other is off: %q", got)
 	}
 }
+
+func TestAnExcusedNodeIsDownLater(t *testing.T) {
+	start := time.Unix(100, 0)
+	d, o := failureDetector{termStart: start, lease: 5 * time.Second}, Observation{Excused: start.Add(time.Minute)}
+	nodes, observe := []*stack.Node{{ID: "n", Addr: "10.0.0.1:2377"}}, func(string) Observation { return o }
+	if down, _, again := d.evaluate(nodes, observe, start.Add(2*d.lease)); len(down) != 0 || !again.Equal(o.Excused) {
+		t.Errorf("while excused: %v, again at %v", down, again)
+	}
+	if down, _, _ := d.evaluate(nodes, observe, o.Excused); len(down) != 1 {
+		t.Error("the excuse does not end")
+	}
+}

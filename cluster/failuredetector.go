@@ -22,6 +22,7 @@ type Observation struct {
 	Heard     time.Time // last message on its session; zero: none in this term
 	LeaseEnds time.Time // when the node fences itself at the latest; zero: no session in this term
 	Gossip    GossipState
+	Excused   time.Time // it is not down before then, because its session waits for a Claim
 }
 
 // GossipState is a node's state according to gossip.
@@ -71,7 +72,7 @@ func (d failureDetector) evaluate(nodes []*stack.Node, observe func(string) Obse
 				changed = append(changed, &fenced)
 			}
 		default:
-			if o := observe(n.ID); passed(d.silentSince(o).Add(d.timeout(o))) {
+			if o := observe(n.ID); passed(d.silentSince(o).Add(d.timeout(o))) && passed(o.Excused) {
 				changed = append(changed, d.markDown(*n, o, now))
 				again = earlier(again, d.fence(o))
 			}
@@ -130,6 +131,8 @@ func earlier(a, b time.Time) time.Time {
 // detectFailures runs the failure detector and stores its verdicts.
 func (m *Manager) detectFailures(ctx context.Context) error {
 	d := failureDetector{self: m.node, termStart: time.Now()}
+	m.termStart.Store(&d.termStart)
+	defer m.termStart.Store(nil)
 	for {
 		d.lease, d.heartbeat = m.cfg.Liveness.Terms()
 		changed, life := m.store.Changed(), m.cfg.Liveness.Changed()

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"sync/atomic"
+	"time"
 
 	"github.com/dhow-project/dhow/cluster/address"
 	"github.com/dhow-project/dhow/cluster/allocate"
@@ -32,6 +34,7 @@ type Manager struct {
 	networks  allocate.Allocator
 	formats   formats
 	clones    clones
+	termStart atomic.Pointer[time.Time] // nil unless this manager leads
 	images    revisionImages
 
 	write     *writer

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dhow-project/dhow/cluster"
+	"github.com/dhow-project/dhow/cluster/port"
 )
 
 const (
@@ -15,7 +16,11 @@ const (
 	pollTimeout   = 3 * time.Second
 	// leaderlessWait is how long an unconfirmed manager lets the others try to elect a
 	// leader without its vote.
-	leaderlessWait = 10 * time.Second
+	leaderlessWait = 5 * time.Second
+	// headStart is how long a machine only looks for the original, which may be booting too.
+	headStart = 10 * time.Second
+	// claimIntervalPerNode limits the claims of a large cluster to 500 a second.
+	claimIntervalPerNode = 2 * time.Millisecond
 )
 
 // poll sums up the answers to one standingRequest.
@@ -58,7 +63,8 @@ func (ms *membership) pollStanding(ctx context.Context, req standingRequest) (p 
 				if _, done := asked.LoadOrStore(to, true); done {
 					return
 				}
-				resp, err := ms.n.askStanding(ctx, to, req)
+				var resp standingResponse
+				err := ms.n.postDirect(ctx, to, port.MembershipPath, req, &resp)
 				mu.Lock()
 				to = p.add(resp, err, to.node != ms.node)
 				mu.Unlock()
@@ -102,19 +108,11 @@ func (ms *membership) standingContacts() []contact {
 func (ms *membership) claimNode(ctx context.Context) {
 	ms.log.Warn(unconfirmedProblem)
 	ms.n.machine.beginClaim()
-	var leaderless, leading stopwatch
-	for {
+	var leaderless stopwatch
+	for began := time.Now(); ; {
 		req := ms.n.standingRequest()
-		p := ms.pollStanding(ctx, req)
-		m, server := ms.currentManager(), ms.localLeader()
-		// A machine that had to help elect itself waits out any lease of the original.
-		led := leading.run(server != nil, time.Now())
-		if m != nil && server != nil && led > 2*server.Terms().Lease && p.verdict.Refused == "" {
-			var err error
-			if p.verdict, err = m.Claim(ctx, req.Claim); err != nil {
-				ms.log.Warn("claim this node", "error", err)
-			}
-		}
+		req.Early = !req.Claim.Force && time.Since(began) < headStart
+		p := ms.askForNode(ctx, req)
 		stuck := leaderless.run(p.leaderless && !p.leader, time.Now()) > leaderlessWait
 		switch {
 		case p.verdict.Refused != "":
@@ -122,16 +120,37 @@ func (ms *membership) claimNode(ctx context.Context) {
 			return
 		case ctx.Err() != nil:
 			return
+		case req.Early:
 		case p.verdict.Granted:
 			ms.log.Info("this machine has taken the node over")
 			ms.n.machine.confirm()
 			return
-		case req.Standing == unconfirmed && m != nil && (stuck || server != nil):
+		case req.Standing == unconfirmed && stuck && ms.currentManager() != nil:
 			ms.log.Warn("no other leader can confirm this machine, so it acts as a manager")
 			ms.n.machine.update(func(s *machineState) { s.standing = provisional })
 		}
-		sleep(ctx, claimInterval)
+		sleep(ctx, max(claimInterval, time.Duration(len(ms.client.View().Nodes))*claimIntervalPerNode))
 	}
+}
+
+// askForNode makes one round of a claim. A leader decides its own claim, unless another
+// node refuses it.
+func (ms *membership) askForNode(ctx context.Context, req standingRequest) poll {
+	p := ms.pollStanding(ctx, req)
+	m := ms.currentManager()
+	if m == nil || !m.Leading() || p.verdict.Refused != "" {
+		return p
+	}
+	if req.Standing == unconfirmed { // the only manager leads, but admits no session yet
+		ms.excuses.extend(allNodes)
+	}
+	if !req.Early {
+		var err error
+		if p.verdict, err = m.Claim(ctx, req.Claim); err != nil {
+			ms.log.Warn("claim this node", "error", err)
+		}
+	}
+	return p
 }
 
 // stopwatch measures for how long a condition has held without a break.

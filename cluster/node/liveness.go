@@ -1,6 +1,7 @@
 package node
 
 import (
+	"sync"
 	"time"
 
 	"github.com/dhow-project/dhow/cluster"
@@ -14,7 +15,7 @@ func (l liveness) Observe() func(node string) cluster.Observation {
 	sessions, g := l.ms.dispatchServer().Sessions(), l.ms.currentGossip()
 	return func(node string) cluster.Observation {
 		c := sessions[node]
-		s := cluster.Observation{Heard: c.Heard, LeaseEnds: c.LeaseEnds}
+		s := cluster.Observation{Heard: c.Heard, LeaseEnds: c.LeaseEnds, Excused: l.ms.excuses.until(node)}
 		if g == nil {
 			return s
 		}
@@ -45,3 +46,34 @@ func (l liveness) Changed() <-chan struct{} {
 
 // Recall closes a node's session, so that the node reconnects.
 func (l liveness) Recall(node string) { l.ms.dispatchServer().Recall(node) }
+
+// excuses keeps nodes from being marked down while a claim holds up their sessions.
+// Otherwise all tasks would move to the first machine that is confirmed.
+type excuses struct {
+	mu   sync.Mutex
+	ends map[string]time.Time // guarded by mu: by node ID, or allNodes
+}
+
+const (
+	allNodes = ""
+	// excuseTime outlasts one round of a claim and the start of a session.
+	excuseTime = 2 * pollTimeout
+)
+
+func (e *excuses) extend(node string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.ends == nil {
+		e.ends = map[string]time.Time{}
+	}
+	e.ends[node] = time.Now().Add(excuseTime)
+}
+
+func (e *excuses) until(node string) time.Time {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if end := e.ends[node]; end.After(e.ends[allNodes]) {
+		return end
+	}
+	return e.ends[allNodes]
+}

@@ -31,6 +31,7 @@ type membership struct {
 	probes    *probes
 	locator   locator
 	oldCopies oldCopies
+	excuses   excuses
 	inventory inventory    // covers all nodes while this one leads
 	fetches   imageFetches // image copies that the leader has requested
 

@@ -2,9 +2,7 @@ package node
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
-	"net"
 	"net/http"
 	"net/netip"
 	"time"
@@ -22,6 +20,7 @@ type standingRequest struct {
 	Claim    cluster.Claim `json:"claim,omitzero"`
 	Boot     string        `json:"boot,omitempty"`
 	Standing standing      `json:"standing,omitempty"` // in the sender's own opinion
+	Early    bool          `json:"early,omitempty"`    // the claim may be refused, but not granted yet
 	Leaving  bool          `json:"leaving,omitempty"`  // a clone gives up the node's identity
 }
 
@@ -145,22 +144,9 @@ func (ms *membership) decideClaim(ctx context.Context, m *cluster.Manager, req s
 	if err == nil && resp.Verdict != nil && resp.Verdict.Refused != "" {
 		return cluster.Verdict{Refused: resp.Verdict.Refused}, nil
 	}
+	ms.excuses.extend(req.Claim.Node)
+	if req.Early {
+		return cluster.Verdict{}, nil
+	}
 	return m.Claim(ctx, req.Claim)
-}
-
-// contact is a node at one address.
-type contact struct{ node, addr string }
-
-// askStanding bypasses the cluster port, which is closed to an unconfirmed machine
-// and would not look for this node's own ID on the network.
-func (n *Node) askStanding(ctx context.Context, to contact, req standingRequest) (resp standingResponse, err error) {
-	dialer := tls.Dialer{Config: n.id.ClientTLS(to.node, port.ProtoHTTP)}
-	client := &http.Client{Transport: &http.Transport{
-		DisableKeepAlives: true,
-		DialContext: func(context.Context, string, string) (net.Conn, error) {
-			return dialer.DialContext(ctx, "tcp", to.addr) // the transport's context outlives the request
-		},
-	}}
-	err = post(ctx, client, "http://"+to.node+port.MembershipPath, req, &resp)
-	return resp, err
 }
