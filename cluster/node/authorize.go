@@ -10,15 +10,20 @@ import (
 	"github.com/dhow-project/dhow/stack"
 )
 
-// authorize admits the nodes on this cluster's node list, and only managers to Raft.
-// A node that has just joined has no list yet and admits any peer with a cluster
-// certificate; at that point it holds nothing of value.
+// authorize admits nobody while this machine may be a clone.
 func (ms *membership) authorize(p identity.Peer, proto string) error {
-	if p.Cluster != ms.cluster {
-		return fmt.Errorf("node %s is of cluster %s, this one is %s", p.Node, p.Cluster, ms.cluster)
-	}
 	if !ms.standing().mayConnect() {
 		return errors.New(ms.identityProblem())
+	}
+	return ms.checkPeer(p, proto)
+}
+
+// checkPeer admits the nodes on this cluster's node list, and only managers to Raft.
+// A node that has just joined has no list yet and admits any peer with a cluster
+// certificate; at that point it holds nothing of value.
+func (ms *membership) checkPeer(p identity.Peer, proto string) error {
+	if p.Cluster != ms.cluster {
+		return fmt.Errorf("node %s is of cluster %s, this one is %s", p.Node, p.Cluster, ms.cluster)
 	}
 	role, known := ms.roleOf(p)
 	if proto == port.ProtoRaft && p.Role == stack.RoleManager && role != stack.RoleManager {

@@ -10,7 +10,7 @@ import (
 )
 
 // addressesPath is where any node trades addresses with any other, also without a leader.
-const addressesPath = "/cluster/v1/addresses"
+const addressesPath = port.AddressesPath
 
 // addressList is both the request and the response of addressesPath.
 type addressList struct {
@@ -24,12 +24,30 @@ func (l *locator) exchange(ctx context.Context, node string) error {
 	if node == l.ms.node {
 		return nil
 	}
+	if !l.ms.standing().mayConnect() {
+		return l.exchangeDirect(ctx, node)
+	}
 	var theirs addressList
 	if err := post(ctx, l.ms.port.HTTPClient(node), "http://"+node+addressesPath, l.list(), &theirs); err != nil {
 		return err
 	}
 	l.merge(node, theirs)
 	return nil
+}
+
+// exchangeDirect is exchange on an unconfirmed machine, which has to find the managers
+// before it can claim its node. It returns the errors of all addresses that failed.
+func (l *locator) exchangeDirect(ctx context.Context, node string) error {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	return inParallel(l.ms.candidates(node), func(addr string) error {
+		var theirs addressList
+		if err := l.ms.n.postDirect(ctx, contact{node, addr}, addressesPath, l.list(), &theirs); err != nil {
+			return err
+		}
+		l.merge(node, theirs)
+		return nil
+	})
 }
 
 func (l *locator) exchangeAll(ctx context.Context, nodes []string) error {
@@ -42,6 +60,10 @@ func (l *locator) handleExchange(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	peer, _ := port.PeerOf(r)
+	if err := l.ms.checkPeer(peer, port.ProtoHTTP); err != nil {
+		writeError(w, http.StatusForbidden, errorResponse{Message: err.Error()})
+		return
+	}
 	l.merge(peer.Node, theirs)
 	writeResponse(w, l.list())
 }

@@ -67,7 +67,8 @@ func (l *locator) meet(ctx context.Context, remote, token string) error {
 		l.introduce(peer.Node)
 	}
 	if !l.ms.standing().mayConnect() {
-		return nil // claimNode asks at the learned address
+		_ = l.exchange(ctx, peer.Node) // the search repeats it, and claimNode asks at the learned address
+		return nil
 	}
 	if peer.Role == stack.RoleManager && token != "" {
 		err = post(ctx, l.ms.port.HTTPClient(peer.Node), "http://"+peer.Node+tokenPath, token, &struct{}{})
