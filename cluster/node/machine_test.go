@@ -1,11 +1,14 @@
 package node
 
 import (
+	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/dhow-project/dhow/cluster"
 	"github.com/dhow-project/dhow/cluster/dispatch"
@@ -95,6 +98,20 @@ func TestAGenerationThatIsNotStoredIsNotReported(t *testing.T) {
 	if s := m.current(); s.standing != confirmed || s.Machine.Generation != 0 {
 		t.Errorf("%+v", s)
 	}
+}
+
+func TestARunningNodeOutdatesItsCopies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := bootOn(t, t.TempDir(), "u")
+		ms := &membership{n: &Node{machine: m}, client: dispatch.NewClient(dispatch.ClientConfig{})}
+		copied := m.current().Machine.Generation
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour+time.Second)
+		defer cancel()
+		_ = ms.outdateCopies(ctx) // it ends with ctx
+		if n := m.current().Machine.Generation - copied; n < 6 || n > 12 {
+			t.Errorf("%d generations in an hour", n)
+		}
+	})
 }
 
 func TestACopyAndItsOriginal(t *testing.T) {

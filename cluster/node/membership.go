@@ -262,6 +262,7 @@ func (ms *membership) startMemberLoops() {
 	ms.group.Go(ms.once(ms.ctx, standing.mayConnect, ms.runGossip))
 	ms.group.Go(ms.once(ms.ctx, standing.mayConnect, ms.probes.run))
 	ms.group.Go(func() error { return ms.guardIdentity(ms.ctx) })
+	ms.group.Go(ms.once(ms.ctx, standing.isConfirmed, ms.outdateCopies))
 	ms.group.Go(func() error { return ms.renewCertificates(ms.ctx) })
 	ms.group.Go(func() error { return ms.reportKey(ms.ctx) })
 	ms.group.Go(func() error { return ms.reportSkew(ms.ctx) })
