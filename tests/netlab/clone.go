@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"time"
@@ -65,4 +66,12 @@ func (h *Host) Clone(image DiskImage) *Host {
 		h.t.Fatal(err)
 	}
 	return twin
+}
+
+// RandomizeMAC gives the machine another MAC address, as some get at every boot.
+func (h *Host) RandomizeMAC() {
+	h.t.Helper()
+	mac := net.HardwareAddr{6, 0, 0, 0, 0, 0} // unicast, locally administered
+	rand.Read(mac[1:])
+	h.IP("link", "set", "eth0", "address", mac.String())
 }
