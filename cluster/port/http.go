@@ -96,7 +96,8 @@ func (p *Port) serveHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	} else if err := p.authorize(c, ProtoHTTP); err != nil {
 		w.Header().Set("Connection", "close")
-		if r.URL.Path != MembershipPath && r.URL.Path != AddressesPath || r.Method != http.MethodPost {
+		open := r.URL.Path == MembershipPath || r.URL.Path == AddressesPath && c.expired == nil
+		if !open || r.Method != http.MethodPost {
 			http.Error(w, err.Error(), http.StatusForbidden)
 			return
 		}

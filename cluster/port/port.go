@@ -31,8 +31,8 @@ const (
 	// MembershipPath serves any node with a cluster certificate, even one that Authorize
 	// rejects or that is Expired, so that the node can learn that it was removed.
 	MembershipPath = "/cluster/v1/standing" // POST
-	// AddressesPath is served likewise, so that machines can find each other before they
-	// may act as their nodes. Its handler must check the peer.
+	// AddressesPath serves the same nodes unless they are Expired, so that machines can find
+	// each other before they may act as their nodes. Its handler must check the peer.
 	AddressesPath = "/cluster/v1/addresses" // POST
 )
 
