@@ -15,10 +15,10 @@ type Conn struct {
 	net.Conn              // *tls.Conn, or a socket when local
 	raw          net.Conn // under TLS
 	peer         identity.Peer
-	anonymous    bool // the peer presented no certificate
-	unauthorized bool // the certificate is valid, but Authorize rejects the node
-	local        bool // the peer is this node
-	inbound      bool // the peer dialed; always false when local
+	anonymous    bool        // the peer presented no certificate
+	unauthorized atomic.Bool // Authorize rejects the node, so it holds an anonymous slot
+	local        bool        // the peer is this node
+	inbound      bool        // the peer dialed; always false when local
 	proto        string
 	expired      error // why the peer's certificate is too old; nil if it is not
 	port         *Port
@@ -84,7 +84,7 @@ func (c *Conn) release() {
 		c.watchdog.Stop()
 	}
 	c.port.untrack(c)
-	if c.anonymous || c.unauthorized {
+	if c.anonymous || c.unauthorized.Swap(false) {
 		c.port.anonymous.release(c.raw)
 	}
 }

@@ -192,7 +192,10 @@ func (p *Port) admit(c *Conn) error {
 	}
 	err := p.authorize(c, c.proto)
 	if err != nil && c.inbound && c.proto == ProtoHTTP && p.anonymous.acquire(c.raw) == nil {
-		c.unauthorized = true // it may still ask MembershipPath
+		c.unauthorized.Store(true) // it may still ask MembershipPath
+		if c.released.Load() && c.unauthorized.Swap(false) {
+			p.anonymous.release(c.raw) // Drop has closed it before it had the slot
+		}
 		return nil
 	}
 	if err != nil {
