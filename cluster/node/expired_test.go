@@ -32,7 +32,7 @@ func TestAnExpiredCertificateCannotClaimANode(t *testing.T) {
 	nettest.Must(t, server.Listen("127.0.0.1:0"))
 
 	old := &Node{id: certified("n2", 24*time.Hour)}
-	_, err = old.askStanding(t.Context(), contact{"n1", server.Addr().String()}, standingRequest{Standing: unconfirmed})
+	err = old.postDirect(t.Context(), contact{"n1", server.Addr().String()}, port.MembershipPath, standingRequest{Standing: unconfirmed}, new(standingResponse))
 	if !errors.Is(err, runtime.ErrForbidden) {
 		t.Errorf("the claim: %v", err)
 	}
