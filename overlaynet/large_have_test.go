@@ -122,8 +122,12 @@ func (w *largeCluster) haveRules(of map[string]string, say func(string, ...any))
 			continue
 		}
 		for _, e := range x.Rule.Expr {
-			if e.Dnat != nil {
-				pools[x.Rule.Chain] = append(pools[x.Rule.Chain], backends(w, e.Dnat.Addr, e.Dnat.Port)...)
+			if e.Dnat == nil {
+				continue
+			}
+			pool, to := pools[x.Rule.Chain], backends(w, e.Dnat.Addr, e.Dnat.Port)
+			if fallback := len(pool) > 1 && len(to) == 1 && slices.Contains(pool, to[0]); !fallback {
+				pools[x.Rule.Chain] = append(pool, to...)
 			}
 		}
 	}
