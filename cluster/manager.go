@@ -16,6 +16,7 @@ import (
 	"github.com/dhow-project/dhow/cluster/seal"
 	"github.com/dhow-project/dhow/cluster/state"
 	"github.com/dhow-project/dhow/cluster/vault"
+	"github.com/dhow-project/dhow/internal/durable"
 	"github.com/dhow-project/dhow/internal/wallclock"
 	"github.com/dhow-project/dhow/stack"
 )
@@ -72,7 +73,7 @@ func Open(cfg Config) (*Manager, error) {
 		return m, nil // the leader, once there is one, writes what is missing
 	}
 	err = m.bootstrap(context.Background())
-	later := errors.Is(err, ErrNotLeader) || errors.Is(err, ErrLeaderLost) && m.Known() // every term repeats it
+	later := errors.Is(err, ErrNotLeader) || (errors.Is(err, ErrLeaderLost) || durable.Full(err)) && m.Known() // every term repeats it
 	if err != nil && !later {
 		return nil, fmt.Errorf("bootstrap cluster: %w", errors.Join(err, m.raft.Close()))
 	}
